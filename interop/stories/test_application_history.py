@@ -145,8 +145,8 @@ def move_before_an_expiry(service):
     assert near["severity"] == "critical", near
     # Only in a classic group does a move leave the time of the expiry as it is.
     if service.kind == "classic":
-        refused = service.cli.run("group", "reset", service.name, "3", "--all-topics", "--strict", "--yes")
-        assert refused.code == 1 and "the new offsets expire at" in refused.err, refused
+        planned = service.cli.run("group", "reset", service.name, "3", "--all-topics", "--dry-run", "--format", "json")
+        assert planned.json()["groups"][0]["expiry"]["is_precaution"], planned
 
 
 def test_doctor_and_a_move_warn_of_an_expiry_whether_or_not_a_poll_has_seen_the_stop(pytestconfig, tmp_path):

@@ -104,14 +104,12 @@ def test_an_undo_from_the_middle_of_the_log_brings_back_the_unread_records(clust
     meter.check_one_partition_was_fetched_once()
 
 
-def test_a_strict_reset_from_far_refuses_a_group_near_expiry(cluster):
-    # Otherwise the age of the records would be a second reason to refuse.
+def test_a_reset_from_far_keeps_the_offsets_of_a_group_near_expiry(cluster):
+    # Otherwise the age of the records would need consent.
     admin = AdminClient({"bootstrap.servers": cluster.direct.bootstrap})
     forever = ConfigEntry("retention.ms", "-1", incremental_operation=AlterConfigOpType.SET)
     [altered] = admin.incremental_alter_configs([ConfigResource("topic", TOPIC, incremental_configs=[forever])]).values()
     altered.result(PATIENCE_SECONDS)
 
-    ran = cluster.new_user("far").run("group", "reset", "expiring-0", "5", "--topic", TOPIC, "--yes", "--strict")
-    assert ran.code == 1 and "the new offsets expire" in ran.err and ran.err.count("WARNING") == 1, ran
-    with cluster.direct.connect() as connection:
-        assert {wire.committed(connection, "expiring-0", TOPIC, index) for index in range(PARTITIONS)} == {STOP_OFFSET}
+    moved = cluster.new_user("far").run("group", "reset", "expiring-0", "5", "--topic", TOPIC, "--yes")
+    assert "asked for a year's offset retention" in moved.ok(), moved

@@ -70,7 +70,7 @@ def apply_twice(service, fix, **claims):
 
 
 def plain_undo(service):
-    return f"milepost group undo {service.name} --strict"
+    return f"milepost group undo {service.name}"
 
 
 @contextlib.contextmanager
@@ -102,7 +102,7 @@ def needless_replay(request):
         consumer.commit(message, asynchronous=False)
     [finding] = findings(service, "lost-offsets")
     assert "has yet to repeat up to 4 records" in finding["says"]
-    apply_twice(service, finding["fix"] + " --strict", replays=1)
+    apply_twice(service, finding["fix"], replays=1)
 
 
 def stopped_listener(request):
@@ -163,7 +163,7 @@ def reset_of_running_group(request):
         fix = fix_of(service, "skipped-records")
         service.apply(fix)
         wait_until(lambda: service.offsets() == [15, 15] and not service.check.skipped())
-        service.apply(fix + " --strict")
+        service.apply(fix)
     service.check.judge(service.run)
 
 

@@ -56,7 +56,7 @@ class Scene:
     def fail_for_a(self):
         self.server.fault("refuse-commits", group="a", error="GROUP_AUTHORIZATION_FAILED")
         ran = self.alter("--yes")
-        assert ran.code == 1 and "FAILED for 1 group" in ran.out and "run the same command again" in ran.err, ran
+        assert ran.code == 6 and "FAILED for 1 group" in ran.out and "run the same command again" in ran.err, ran
         assert self.offsets() == [None, 0]
 
     def join(self, name):
@@ -94,7 +94,7 @@ def scene(pytestconfig):
 
 def test_the_commit_waits_for_a_late_coordinator_and_has_no_undo(scene):
     scene.server.fault("refuse-commits", group="a", count=3, error="UNKNOWN_TOPIC_OR_PARTITION")
-    scene.alter("--yes", "--strict").ok()
+    scene.alter("--yes").ok()
     scene.server.produce(5, 1)
     assert scene.cli.run("group", "undo", "a", "--yes").code == 1
     assert scene.offsets() == [0, 0]
@@ -118,9 +118,9 @@ def test_a_repeat_rewinds_only_the_failed_group_even_after_further_growth(scene)
 def test_each_failed_addition_is_finished_by_its_own_command(scene):
     scene.fail_for_a()
     scene.server.produce(3, 1)
-    assert scene.alter("--yes", "--strict", count=3).code == 1 and scene.count() == 2
+    assert scene.alter("--yes", count=3).code == 1 and scene.count() == 2
     scene.server.fault("refuse-commits", group="a", error="GROUP_AUTHORIZATION_FAILED")
-    assert scene.alter("--yes", count=3).code == 1
+    assert scene.alter("--yes", "--accept=uninitialised", count=3).code == 6
     for count in (2, 3):
         [started] = scene.alter("--yes", "--format", "json", count=count).json()["groups"]
         assert [moved["partition"] for moved in started["partitions"]] == [count - 1]
@@ -128,13 +128,13 @@ def test_each_failed_addition_is_finished_by_its_own_command(scene):
 
 def test_a_retry_without_the_log_moves_nothing_and_warns(scene, tmp_path):
     scene.server.fault("refuse-commits", group="a", error="GROUP_AUTHORIZATION_FAILED")
-    assert scene.alter("--yes", "--snapshots", str(tmp_path), count=3).code == 1
-    retry = scene.alter("--yes", "--strict", count=3)
+    assert scene.alter("--yes", "--snapshots", str(tmp_path), count=3).code == 6
+    retry = scene.alter("--yes", count=3)
     assert retry.code == 1 and "no unfinished operation" in retry.err and "a has no offset" in retry.err, retry
     assert scene.offsets() == [None, 0]
     scene.follow_fixes(retry)
     assert scene.offsets() == [0, 0]
-    scene.alter("--yes", "--strict", count=3).ok()
+    scene.alter("--yes", count=3).ok()
 
 
 @pytest.mark.parametrize("repair", ["here", "elsewhere", "acknowledged"])
@@ -160,7 +160,7 @@ def test_a_repeat_moves_nothing_after_a_repair(scene, tmp_path, repair):
     else:
         scene.cli.run("group", "acknowledge", "a", "--topic", "t:1", "--reason", "not needed").ok()
     scene.read_to(500)
-    scene.alter("--yes", "--strict").ok()
+    scene.alter("--yes").ok()
     assert scene.offsets() == [500, 500]
 
 
@@ -168,19 +168,18 @@ def test_after_a_day_a_repeat_only_names_the_reset(scene):
     scene.fail_for_a()
     scene.read_to(9)
     scene.age_operation(hours=25)
-    assert scene.alter("--yes", "--strict").code == 1
     repeat = scene.alter("--yes")
-    assert repeat.code == 0 and scene.offsets() == [9, 9], repeat
+    assert repeat.code == 1 and scene.offsets() == [9, 9], repeat
     scene.follow_fixes(repeat)
     assert scene.offsets() == [0, 9]
-    scene.alter("--yes", "--strict").ok()
+    scene.alter("--yes").ok()
 
 
 def test_a_live_move_with_a_missing_member_stays_unfinished(scene):
     scene.fail_for_a()
     scene.join("a")
-    moved = scene.alter("--yes", "--live", "--watch", "0s")
-    assert moved.code == 1 and "may still overwrite" in moved.err, moved
+    moved = scene.alter("--yes", "--live", "--wait-for-members", "1s")
+    assert moved.code == 1 and "has not come back" in moved.err, moved
     scene.read_to(9)
     scene.alter("--yes").ok()
     assert scene.offsets() == [0, 9]
@@ -195,7 +194,7 @@ def test_an_overwritten_live_move_stays_unfinished(group):  # noqa: F811
     group.consume(keeps_offsets=True)
     group.judge()
     moved = group.cli.run(*command)
-    assert moved.code == 1 and "FAILED for 1 group" in moved.out, moved
+    assert moved.code == 6 and "FAILED for 1 group" in moved.out, moved
     group.stop()
     group.cli.run(*command).ok()
     assert group.offsets() == [1, 0]
@@ -299,7 +298,7 @@ def test_a_group_that_cannot_be_paused_must_be_excluded(scene):
     refused = scene.alter("--yes", "--live")
     assert refused.code == 1 and "--exclude-group a" in refused.err and scene.count() == 1, refused
 
-    scene.alter("--yes", "--strict", "--exclude-group", "a", "--exclude-group", "b").ok()
+    scene.alter("--yes", "--exclude-group", "a", "--exclude-group", "b").ok()
     assert (scene.count(), scene.offsets()) == (2, [None, None])
     [operation] = scene.cli.run("group", "operations", "--format", "json").json()["operations"]
     assert (operation["kind"], operation["state"], operation["topic"]["old_partitions"]) == ("init-offsets", "done", 1)

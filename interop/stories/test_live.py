@@ -4,6 +4,7 @@ import html
 import json
 import pathlib
 import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -264,7 +265,7 @@ def test_one_skip_ends_a_crash_loop(group):
         try:
             group.pool.submit(lambda: [group.check.processed([int(line)]) for line in restarted.stdout])
             wait_until(lambda: group.ask(wire.describe_group)[0] == "PreparingRebalance")
-            words = ["--topic", f"{group.name}:0", "--offset", "13", "--yes", "--accept=skips-records"]
+            words = ["--topic", f"{group.name}:0", "--offset", "13", "--yes", "--accept=skips-records", "--assume-dead"]
             skipped = group.run("skip", *words, "--watch", "1s", "--format", "json")
             assert "value 13" in skipped.err and "also passes 3 records" in skipped.err, skipped
             group.judge(skips=frozenset([13]))
@@ -363,22 +364,49 @@ def with_a_silent_member(group):
 def test_a_move_leaves_without_writing_if_a_member_stays_away(group):
     with_a_silent_member(group)
     refused = group.move("reset", "20", "--all-topics", "--wait-for-members", "1s")
-    assert refused.code == 1 and "did not come back within 1s" in refused.err and "--assume-dead" in refused.err, refused
+    assert refused.code == 1 and "has not come back after 1s" in refused.err and "--assume-dead" in refused.err, refused
     assert [one["state"] for one in group.run("operations", "--format", "json").json()["operations"]] == ["unchanged"]
     group.consume()
     group.judge()
 
 
-def test_a_missing_member_is_named_and_no_move_has_held(group):
+def test_a_script_waits_for_a_missing_member_and_can_then_declare_it_dead(group):
     with_a_silent_member(group)
-    running = group.cli.start("group", "reset", group.name, "5", "--all-topics", "--live", "--yes", "--strict")
-    wait_for_note(running, "watching for a commit")
-    group.blocked.add(8)
+    refused = group.move("reset", "5", "--all-topics")
+    assert refused.code == 1 and group.offsets() == [10], refused
+    assert re.search(r"nothing was changed: \S+ member \S+ on 127.0.0.1 has not come back after 30s", refused.err), refused
+    assert refused.err.index("--wait-for-members 5m") < refused.err.index("if it is dead, run"), refused
+
+    group.ask(wire.joined_member, 240_000)
+    group.cli.run(*shlex.split(refused.err.split("if it is dead, run: milepost ")[1])).ok()
     group.consume()
-    moved = running.rest()
-    group.blocked.clear()
-    assert moved.code == 1 and "5, written, and the group has committed" in moved.out and "verified" not in moved.out, moved
-    assert re.search(r"member \S+ on 127.0.0.1 did not come back", moved.err), moved
+    group.judge(replays=frozenset(range(5, 10)))
+
+
+def test_the_page_waits_for_a_missing_member_and_can_then_declare_it_dead(group):
+    def apply(link):
+        return web.apply(web.get("/" + html.unescape(link[1]))[1])
+
+    with_a_silent_member(group)
+    web = Web(group.cli, "--allow-changes")
+    refused = apply(wait_until(lambda: re.search(r'href="([^"]+)">Plan a live reset', web.get(f"/plan?name={group.name}&to=5")[1])))
+    assert "has not come back after 30s" in refused and "Wait longer" in refused and group.offsets() == [10], refused
+
+    group.ask(wire.joined_member, 240_000)
+    apply(re.search(r'href="([^"]+)">The member is dead', refused))
+    group.consume()
+    group.judge(replays=frozenset(range(5, 10)))
+
+
+def test_a_terminal_offers_the_live_move(group):
+    group.write(10)
+    group.consume()
+    group.reach(10)
+    screen = group.cli.screen("group", "reset", group.name, "5", "--all-topics", width=200, height=60)
+    screen.until("while its consumers run?")
+    screen.type("y\n")
+    screen.type("yes\n")
+    assert screen.ended() == 0, screen.text()
     group.judge(replays=frozenset(range(5, 10)))
 
 

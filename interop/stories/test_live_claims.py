@@ -54,6 +54,7 @@ class Handlers(http.server.ThreadingHTTPServer):
     def __init__(self):
         super().__init__(("127.0.0.1", 0), Request)
         self.url = f"http://127.0.0.1:{self.server_port}"
+        self.seconds = HANDLER_SECONDS
         self.calls: list[Call] = []
         self.gates: list[threading.Event] = []
         self.waiting: dict[int, threading.Event] = {}
@@ -70,7 +71,7 @@ class Handlers(http.server.ThreadingHTTPServer):
         self.calls.append(call := Call(member, number, time.monotonic()))
         if gate:
             gate.wait()
-        sleep_at_least(HANDLER_SECONDS, "the handler works")
+        sleep_at_least(self.seconds, "the handler works")
         call.ended = time.monotonic()
 
     def got(self, since=0.0):
@@ -131,6 +132,7 @@ class Application(LiveGroup):
         super().__init__(server, Cli(config.getoption("--cli"), server), name)
         self.config, self.kind, self.folder = config, kind, folder
         self.handlers, self.processes = Handlers(), []
+        self.commits_each_record = False
         self.rest_url = f"http://127.0.0.1:{free_port()}"
         with server.connect() as connection:
             wire.create_topic(connection, f"{name}-out")
@@ -138,7 +140,7 @@ class Application(LiveGroup):
     def start(self, member):
         arguments = [self.kind, self.server.bootstrap, self.name, member, self.handlers.url, str(BATCH)]
         if self.kind == "aiokafka":
-            command = [sys.executable, install.INTEROP / "python/aiokafka_busy.py", *arguments]
+            command = [sys.executable, install.INTEROP / "python/aiokafka_busy.py", *arguments, "1" if self.commits_each_record else str(BATCH)]
         elif self.kind in BACKGROUND:
             command = [pathlib.Path(self.config.getoption("--go"), "busy"), *arguments]
         elif self.kind == "connect":
@@ -267,26 +269,37 @@ def partition(ran):
     return one
 
 
-def warnings(ran):
-    return {one["code"]: one["message"] for one in json.loads(ran.out)["warnings"]}
-
-
-@programs(*BLOCKING)
-def test_a_move_without_a_busy_member_names_it_and_has_not_held(app):
-    gate = app.busy_at(70, has_idle_member=app.kind == "spring")
+@programs("spring")
+def test_no_other_member_works_beside_a_busy_one(app):
+    gate = app.busy_at(70, has_idle_member=True)
     member = app.busy_member()
-    move = app.reset(300)
-    move.wait_for("watching for a commit")
-    if app.kind == "spring":
-        # This is what the warning is about.
-        wait_until(app.handlers.overlaps)
+    moved = app.reset(47).end()
+    assert moved.code == 1 and "nothing was changed: " in moved.err and f"member {member} on" in moved.err, moved
+    assert app.offsets() == [50]
     gate.set()
-    moved = move.end()
-    assert f"member {member} on" in warnings(moved)["member-missing"], moved
-    assert (moved.code, partition(moved)["held"], partition(moved)["seen"]) == (0, False, "passed"), moved
-    assert 300 in app.handlers.got() and partition(moved)["records"] == 250
-    wait_until(lambda: 99 in app.handlers.got())
-    app.judge(skips=frozenset(range(50 if app.kind == "transactions" else 100, 300)))
+    app.judge(replays=frozenset(range(50, 100)))
+
+
+@programs("aiokafka")
+@pytest.mark.parametrize("wait", ["4s", PATIENT])
+def test_a_rewind_waits_for_a_member_that_commits_each_record_of_its_old_batch(app, wait):
+    app.commits_each_record = True
+    app.write(40)
+    app.start("first")
+    app.reach(40)
+    app.handlers.seconds = 0.5
+    app.write(30)
+    wait_until(lambda: 41 in app.handlers.got())
+
+    moved = app.reset(0, "--wait-for-members", wait, "--watch", "1s").end()
+    app.handlers.seconds = HANDLER_SECONDS
+    is_refused = wait != PATIENT
+    assert moved.code == int(is_refused) and ("still commits" in moved.err) == is_refused, moved
+    if not is_refused:
+        app.processes[0].terminate()
+        app.start("restarted")
+    app.judge(replays=UpTo(30 if is_refused else 80))
+    assert (set(range(40)) <= set(app.check.replayed())) != is_refused
 
 
 @programs(*BLOCKING)
@@ -299,7 +312,7 @@ def test_a_move_that_waits_for_a_busy_member_holds_without_an_overlap(app):
     assert app.offsets() == [50] and app.handlers.got()[-1] == 70
     gate.set()
     moved = move.end()
-    assert moved.code == 0 and partition(moved)["held"] and "member-missing" not in warnings(moved), moved
+    assert moved.code == 0 and partition(moved)["held"], moved
     assert set(range(300, partition(moved)["seen_offset"])) <= set(app.handlers.got())
     app.judge(skips=frozenset(range(50 if app.kind == "transactions" else 100, 300)))
     assert not app.handlers.overlaps()
@@ -309,20 +322,11 @@ def test_a_move_that_waits_for_a_busy_member_holds_without_an_overlap(app):
 def test_a_move_that_waits_in_vain_writes_nothing(app):
     gate = app.busy_at(70)
     moved = app.reset(300, "--wait-for-members", "3s").end()
-    assert moved.code == 1 and "no offset was moved, because member first on" in moved.err, moved
+    assert moved.code == 1 and "nothing was changed: " in moved.err and "member first on" in moved.err, moved
     assert app.offsets() == [50]
     gate.set()
     app.judge(replays=frozenset(range(50, 100)))
     assert not app.skip_findings()
-
-
-@programs("spring")
-def test_a_member_that_may_still_be_working_is_not_said_to_have_ended(app):
-    app.busy_at(70)
-    moved = app.reset(300, "--watch", "1s").end()
-    assert "member-missing" in warnings(moved) and not partition(moved)["held"], moved
-    assert app.processes[0].poll() is None, moved.err
-    assert moved.err.count("start them again") == moved.err.count("start them again, unless they are only busy"), moved.err
 
 
 @programs("aiokafka", "franz-go")

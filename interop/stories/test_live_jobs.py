@@ -174,6 +174,9 @@ def test_a_window_in_several_partitions_leaves_no_finding(new_group, user):
     assert set(group.check.replayed()) == group.numbers(range(10, 20))
     findings = json.loads(group.cli.run("doctor", group.name, "--format", "json").out)["findings"]
     assert "skipped-records" not in {finding["rule"] for finding in findings}
+    # The rewind and the return are one change, and the group is back where it was.
+    undone = group.run("undo", "--live", "--yes")
+    assert "nothing to change" in undone.err and group.offsets() == [61, 61], undone
 
 
 @pytest.mark.parametrize("ending", ["interrupted", "killed", "undone"])
@@ -297,7 +300,7 @@ def test_a_skip_that_ends_early_passes_no_good_record_and_can_be_run_again(new_g
         skip.end()
     else:
         ended = skip.rest() if ending == "timeout" else skip.stop()
-        assert ended.code == (1 if ending == "timeout" else 130) and "not skipped: offsets 12, 20" in ended.err, ended
+        assert ended.code == (6 if ending == "timeout" else 130) and "not skipped: offsets 12, 20" in ended.err, ended
         assert saved_offsets(ended) == row(ended)["skipped_offsets"] == [5]
     assert group.offsets() == [8]
 
@@ -331,7 +334,7 @@ def test_an_overwritten_skip_of_a_series_is_no_success(new_group):
     wait_for_note(skip, "next is 9")
     group.ask(wire.commit, {(group.name, 0): (3, "")})
     ended = skip.rest()
-    assert ended.code == 1 and "the skip of offset 3 was overwritten" in ended.err and "verified" not in ended.out, ended
+    assert ended.code == 6 and "the skip of offset 3 was overwritten" in ended.err and "verified" not in ended.out, ended
 
 
 def test_a_named_record_that_the_consumer_has_processed_is_no_success(new_group):
@@ -342,7 +345,7 @@ def test_a_named_record_that_the_consumer_has_processed_is_no_success(new_group)
     group.reach(5)
     ended = group.run("skip", "--topic", group.name, "--offset", "2,5,10,20", "--yes")
     print(ended)
-    assert ended.code == 1 and re.search("has passed (offset 2|offsets 2, 10) without this skip", ended.err), ended
+    assert ended.code == 6 and re.search("has passed (offset 2|offsets 2, 10) without this skip", ended.err), ended
     # The command may catch the consumer at offset 10 on its way.
     group.judge(skips=UpTo(3))
     assert {5, 20} <= set(group.check.skipped()) <= {5, 10, 20}
@@ -577,6 +580,29 @@ def test_a_wait_is_for_the_replay_of_a_group_that_began_at_the_end(new_group, us
     group.consume()
     wait.rest().ok()
     group.judge()
+
+
+def test_a_wait_takes_several_groups_and_can_wait_for_their_members_to_leave(new_group, kafka):
+    group = new_group()
+    other = LiveGroup(kafka.server, group.cli, f"{group.name}-other")
+    for one in (group, other):
+        one.write(10)
+        one.blocked = {5}
+        one.consume()
+        one.reach(5)
+    caught_up = group.cli.start("group", "wait", group.name, other.name)
+    empty = group.cli.start("group", "wait", group.name, other.name, "--until", "empty")
+    wait_for_note(empty, "for 2 members")
+
+    group.blocked = set()
+    wait_for_note(caught_up, "5 records of 10 left")
+    group.stop()
+    wait_for_note(empty, "1 member of 2 left")
+    other.blocked = set()
+    assert "have caught up in 2 partitions" in caught_up.rest().ok() and other.check.skipped() == []
+    other.stop()
+    assert "have no members" in empty.rest().ok()
+    assert "does not exist" in group.cli.run("group", "wait", f"{group.name}-typo", "--until", "empty").err
 
 
 def test_a_wait_ends_at_its_limit_if_the_cluster_does_not_answer(new_group, kafka):

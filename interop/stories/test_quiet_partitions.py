@@ -213,10 +213,8 @@ def precautions(scene):
     refused = scene.run("group", "copy", scene.group, copy, "--yes")
     assert refused.code != 0 and scene.retries in refused.err, refused
     if scene.user == "admin":
-        refused = scene.run("group", "retention", scene.group, "1d", "--strict", "--yes")
-        assert refused.code != 0 and scene.retries in refused.err, refused
         warnings = scene.run("group", "retention", scene.group, "1d", "--dry-run", "--format=json").json()["warnings"]
-        assert [warning["code"] for warning in warnings if warning["may_lose_records"]] == ["no-offset"]
+        assert [scene.retries in warning["message"] for warning in warnings if warning["code"] == "no-offset"] == [True]
 
     scene.follow_doctor()
     scene.run("group", "copy", scene.group, copy, "--yes").ok()

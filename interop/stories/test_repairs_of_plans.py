@@ -35,7 +35,7 @@ def change(service, line):
 
 
 def refused(service, line):
-    ran = service.cli.run(*words(service, line), "--dry-run", "--strict", "--format", "json")
+    ran = service.cli.run(*words(service, line), "--yes", "--format", "json")
     assert ran.code == 1, ran
     return json.loads(ran.out)
 
@@ -44,15 +44,10 @@ def codes(plan):
     return [remark["code"] for remark in plan["warnings"]]
 
 
-def follow(service, plan):
-    for warning in plan["warnings"]:
-        if warning["may_lose_records"]:
-            service.apply(warning["remedy_value"])
-
-
 def keep(service):
-    follow(service, refused(service, "group retention NAME 90d"))
-    change(service, "group retention NAME 90d --strict")
+    """Follows the guide to keeping offsets."""
+    change(service, "topic config NAME --set retention.ms=-1")
+    assert not codes(change(service, "group retention NAME 90d"))
 
 
 def records_expire_with_offsets(kafka):
@@ -70,12 +65,14 @@ def partly_committed(kafka, name, line, wait_seconds=0, replays=0):
     with service.server.connect() as connection:
         wire.commit(connection, "original" if "copy" in line else name, {(name, 0): (4, "")})
 
-    assert "no-offset" in codes(refused(service, line))
-    result = change(service, line)
-    follow(service, result)
+    if "retention" in line:
+        assert "no-offset" in codes(change(service, line))
+        change(service, "group reset NAME earliest --topic NAME --if-at invalid")
+        keep(service)
+    else:
+        assert [refusal["code"] for refusal in refused(service, line)["refusals"]] == ["needs-begin"]
+        change(service, f"{line} --begin-at earliest")
     sleep_at_least(wait_seconds, "some scenes outlast the retention")
-    service.run()
-    follow(service, result)
     service.check.judge(service.run, replays=replays)
 
 
@@ -84,11 +81,11 @@ def kept_group_is_deleted(kafka, way_back):
     keep(service)
     backup = service.cli.run("group", "export", service.name).ok()
     wait_until(lambda: service.name in service.cli.run("group", "list", "--unused-for", "1s").out, "the group is in use", 1)
-    assert change(service, "group delete --unused-for 1s --match ^NAME$ --strict")["groups"] == []
-    assert codes(refused(service, "group delete NAME")) == ["retention"]
+    assert change(service, "group delete --unused-for 1s --match ^NAME$")["groups"] == []
+    assert codes(service.cli.run(*words(service, "group delete NAME --dry-run --format json")).json()) == ["expiring"]
 
     if way_back == "rename":
-        change(service, "group copy NAME other-name --strict")
+        change(service, "group copy NAME other-name")
     printed = change(service, "group delete NAME")["undo"].removeprefix("milepost ")
     line = {
         "printed": printed,
@@ -96,7 +93,7 @@ def kept_group_is_deleted(kafka, way_back):
         "import": "group import - --yes",
         "rename": "group copy other-name NAME --yes",
     }[way_back]
-    restored = service.cli.run(*words(service, line), "--strict", stdin=backup)
+    restored = service.cli.run(*words(service, line), stdin=backup)
     assert restored.code == 0 and "check its name" not in restored.err, restored
     sleep_at_least(BEYOND_EXPIRY_SECONDS, "the offsets must outlast their retention")
     service.check.judge(service.run)
@@ -158,7 +155,7 @@ def import_beside_a_running_group(kafka):
     change(deleted, "group delete NAME")
     with healthy.running():
         [refusal] = refused(healthy, f"group import {backup}")["refusals"]
-        change(healthy, f"group import {backup} --{refusal['remedy']} --strict")
+        change(healthy, f"group import {backup} --{refusal['remedy']}")
     for service in (healthy, deleted):
         service.check.judge(service.run)
 
@@ -168,7 +165,7 @@ def stopped_listener(kafka):
     with contextlib.closing(Consumer({"bootstrap.servers": service.server.bootstrap, "group.id": service.name})) as consumer:
         consumer.subscribe([other.name])
         wait_until(lambda: consumer.poll(0.2) or TopicPartition(other.name, 0) in consumer.assignment())
-        assert service.cli.run(*words(service, "group delete-offsets NAME --topic NAME --yes --strict")).code == 1
+        assert "waiting records" in service.cli.run(*words(service, "group delete-offsets NAME --topic NAME --dry-run")).err
         assert "--keep-offsets" not in service.cli.run(*words(service, "group retention NAME 90d --yes")).err
     service.check.judge(service.run)
 
@@ -177,7 +174,7 @@ def short_stop_after_a_renewal(kafka, name):
     service = Service(*kafka, name)
     service.run("earliest")
     if name == "renewed":
-        change(service, f"{RENEW} --strict")
+        change(service, f"{RENEW}")
     else:
         sleep_at_least(RETENTION_SECONDS * 2 / 3, "no renewal is due earlier")
         wait_until(lambda: "--keep-offsets" in service.cli.run("group", "operations", name).out, "no renewal came", 2)
@@ -213,7 +210,7 @@ def stopped_streams(kafka, class_path, folder):
     refusal = service.cli.run(*words(service, f"group reset {by_address} earliest --all-topics --dry-run"))
     assert "only --topic rewinds a repartition topic" in refusal.err
 
-    line = "group reset NAME earliest --topic NAME --yes --format json"
+    line = "group reset NAME earliest --topic NAME --yes --accept streams-state --format json"
     rewound = json.loads(service.cli.run(*words(service, line)).ok())
     assert {row["new_metadata"] for row in rewound["groups"][0]["partitions"]} == {"Af//////////"}
     application = WordCount(class_path, service.server, service.name, service.name, sink.name, folder, **settings)

@@ -57,6 +57,14 @@ def accepting(ran, code):
     return command
 
 
+def safe_command(ran):
+    """Returns the first command that a refusal has printed."""
+    assert ran.code == 1 and "nothing was changed: " in ran.err, ran
+    command = shlex.split(re.search(r", run: milepost (.*)", ran.err)[1])
+    assert "--accept" not in command, ran
+    return command
+
+
 def stop_after(service, offsets, group=None):
     """The group has read up to these offsets of the first partitions, which have ten records each."""
     stop_at(service.server, group or service.name, service.name, offsets)
@@ -100,8 +108,8 @@ def test_a_partition_with_records_and_no_offset_needs_a_start(service, way):
 
     before = service.offsets()
     refused = run(service, line, backup)
-    assert refused.code == 1 and "--begin-at earliest" in refused.err and service.offsets() == before, refused
-    run(service, f"{line} --begin-at earliest", backup).ok()
+    assert "--begin-at earliest" in refused.err and service.offsets() == before, refused
+    service.cli.run(*safe_command(refused), stdin=backup).ok()
     service.check.judge(service.run)
 
 
@@ -155,7 +163,7 @@ def test_no_partition_is_added_under_a_running_group_without_live(service):
     with service.running() as step:
         service.read_on(step)
         refused = run(service, "topic alter NAME --partitions 3 --yes")
-    assert refused.code == 1 and "add --live" in refused.err, refused
+    assert "--live" in safe_command(refused), refused
     assert service.ask(wire_admin.partition_count)[1] == 2
 
 
@@ -176,6 +184,45 @@ def test_a_target_that_passes_unread_records_needs_consent(service, target, tmp_
     assert service.offsets() == [0, 0]
     service.cli.run(*command).ok()
     service.check.judge(service.run, skips=frozenset(range(60)))
+
+
+def test_the_safe_command_of_a_time_moves_only_back(service):
+    service.write(10)
+    stop_after(service, [4, 10])
+    refused = run(service, f"group reset NAME @{int(time.time() * 1000)} --topic NAME --yes")
+    accepting(refused, "skips-records")
+    service.cli.run(*safe_command(refused)).ok()
+    service.check.judge(service.run)
+
+
+def test_the_safe_command_creates_a_missing_group(service):
+    service.write(10)
+    service.cli.run(*safe_command(run(service, "group reset NAME earliest --topic NAME --yes"))).ok()
+    service.check.judge(service.run)
+
+
+def test_the_safe_command_for_a_running_group_has_each_flag_that_it_needs(kafka, cli, name):
+    group = LiveGroup(kafka, cli, name, partitions=2)
+    group.write(3)
+    move_from_outside(kafka, name, name, 0)
+    group.consume(policy="latest")
+    wait_until(lambda: group.offsets() == [3, None])
+
+    command = safe_command(group.run("reset", "1", "--topic", f"{name}:0", "--yes"))
+    assert command[-3:] == ["--live", "--begin-at", "earliest"]
+    cli.run(*command).ok()
+    group.judge(replays=frozenset([1, 2]))
+    group.stop()
+
+
+def test_new_partitions_do_not_revive_an_abandoned_group(service):
+    def is_unused():
+        return service.name in run(service, "group list --unused-for 5s --no-headers").out.split()
+
+    stop_after(service, [0, 0])
+    wait_until(is_unused, "the group is in use", 1)
+    run(service, "topic alter NAME --partitions 3 --yes").ok()
+    assert service.ask(wire.committed, service.name, 2) == 0 and is_unused()
 
 
 @pytest.mark.parametrize(("target", "skipped"), [("latest", 6), ("@now", 6), ("7", 3), ("+2", 2)])

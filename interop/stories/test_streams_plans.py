@@ -92,6 +92,15 @@ def test_the_plan_for_more_partitions_says_that_the_application_will_fail(applic
         instance.end()
 
 
+def test_the_rewind_of_an_application_with_state_needs_consent(application):
+    refused = application.cli.run("group", "reset", application.name, "earliest", "--topic", application.input, "--yes")
+    assert refused.code == 1 and "kafka-streams-application-reset" in refused.err and "--accept streams-state" in refused.err, refused
+    counts_before = application.ask(wire.end_offset, application.output)
+    with application.running("earliest"):
+        pass
+    assert application.ask(wire.end_offset, application.output) == counts_before
+
+
 def test_the_undo_of_a_deletion_leaves_the_repartition_topic_alone(application):
     def has_begun():
         application.write(1)
@@ -107,7 +116,7 @@ def test_the_undo_of_a_deletion_leaves_the_repartition_topic_alone(application):
     assert application.input in found and application.repartition not in found, found
 
     counts_before = application.ask(wire.end_offset, application.output)
-    cli.run("group", "undo", name, "--yes").ok()
+    cli.run("group", "undo", name, "--yes", "--accept=streams-state").ok()
     with application.running("latest"):
         pass
     replayed = application.ask(wire.end_offset, application.input) - 10

@@ -125,7 +125,7 @@ impl ClusterFlags {
         store: &StoreFlags,
     ) -> Result<Session, Failure> {
         let session = self.session_until(interrupt::catch_with_hangup()?);
-        // The warnings about security belong to the plan, where --strict and JSON need them.
+        // The warnings about security belong to the plan, where its consent and its JSON need them.
         session.warn_of_unread_brokers();
         Ok(Session { recorded: recorded.recorded.clone(), snapshots: store.snapshots.clone(), ..session })
     }

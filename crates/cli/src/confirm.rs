@@ -6,7 +6,7 @@ use milepost_client::{Cluster, Stop};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
-use crate::failure::{Failure, say};
+use crate::failure::Failure;
 use crate::host;
 use crate::visible::visible;
 
@@ -21,13 +21,13 @@ pub(crate) fn ask(question: &str, otherwise: &str, stop: &Stop) -> Result<(), Fa
     if !host::is_terminal(&io::stdin()) {
         return Err(Failure::Usage(format!("{question} There is no terminal to confirm on; use --yes")));
     }
-    match answer(&format!("{question} Type yes to confirm:"), stop)?.as_str() {
-        "yes" => Ok(()),
-        almost @ ("y" | "Y" | "Yes" | "YES") => {
-            say(&format!("{almost} does not confirm; run the command again, and type yes"));
-            Err(Failure::Failed(otherwise.to_owned()))
+    let mut prompt = format!("{question} Type yes to confirm:");
+    loop {
+        match answer(&prompt, stop)?.as_str() {
+            "yes" => return Ok(()),
+            almost @ ("y" | "Y" | "Yes" | "YES") => prompt = format!("{almost} does not confirm. Type yes:"),
+            _ => return Err(Failure::Failed(otherwise.to_owned())),
         }
-        _ => Err(Failure::Failed(otherwise.to_owned())),
     }
 }
 

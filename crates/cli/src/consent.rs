@@ -58,15 +58,11 @@ Each warning and refusal of [a change](groups-move.md#warnings) has a code, whic
             (
                 Effect::Consent,
                 "Warnings that need consent",
-                "Confirm the plan at a terminal, or add `--accept CODE` to `--yes`.",
+                "Confirm the plan at a terminal, or add `--accept CODE` to `--yes`. If such a warning comes only after the write, and `--accept` does not name it, \
+                 the command exits with 6.",
             ),
             (Effect::Refusal, "Refusals", "The command changes nothing, and exits with 1."),
-            (
-                Effect::NoteOfLoss,
-                "Notes of a possible loss",
-                "The change goes on, unless you pass `--strict`.",
-            ),
-            (Effect::Note, "Other notes", "The change goes on."),
+            (Effect::Note, "Notes", "The change goes on, and you need do nothing."),
         ] {
             page += &format!("\n## {heading}\n\n{text}\n\n| code | meaning |\n| --- | --- |\n");
             for code in Code::ALL.iter().filter(|code| code.effect() == effect) {

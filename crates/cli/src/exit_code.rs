@@ -14,6 +14,7 @@ Exit codes:
   3    serve: storage failed, and the server stopped accepting writes
   4    the cluster is unreachable, or did not answer in time
   5    test, control: the consumers failed the verdict
+  6    a change of positions was written, but has not held or is incomplete; do not simply repeat it
   10   doctor: the most severe finding is a notice
   11   doctor: the most severe finding is a warning
   12   doctor: the most severe finding is critical
@@ -50,6 +51,11 @@ pub(crate) fn unreachable() -> ExitCode {
 /// The consumers of a test have failed.
 pub(crate) fn verdict_failed() -> ExitCode {
     ExitCode::from(5)
+}
+
+/// A change was written, but has not held or is incomplete.
+pub(crate) fn unsettled() -> ExitCode {
+    ExitCode::from(6)
 }
 
 /// There are findings; this is the highest severity.

@@ -29,6 +29,8 @@ pub(crate) enum Failure {
     Failed(String),
     /// The cluster is unreachable or does not answer.
     Unreachable(String),
+    /// A change was written, but has not held or is incomplete.
+    Unsettled(String),
     /// Nothing could be checked.
     NotChecked(String),
     /// The command succeeded and has findings; this is their highest severity.
@@ -58,7 +60,9 @@ impl From<Error> for Failure {
             Error::Usage(message) => Self::Usage(message),
             Error::Target(error) => Self::Usage(typed::corrected_target(&error)),
             Error::Failed(message) => Self::Failed(message),
-            Error::Refused(refusal) => Self::Failed(remarks::sentence(&refusal)),
+            Error::Refused(refusal) => {
+                Self::Failed(format!("{}: {}", Error::UNCHANGED, remarks::sentence(&refusal)))
+            }
             Error::Unreachable(message) => Self::Unreachable(message),
             Error::Stopped => Self::Stopped,
         }
@@ -72,6 +76,7 @@ impl Failure {
             Self::Usage(message)
             | Self::Failed(message)
             | Self::Unreachable(message)
+            | Self::Unsettled(message)
             | Self::NotChecked(message) => message,
             Self::Found(_) | Self::Stopped | Self::BrokenPipe => Error::Stopped.to_string(),
         }
@@ -91,6 +96,14 @@ impl Failure {
             }
         }
         Err(last)
+    }
+
+    /// Marks the failure of a change that has written positions.
+    pub(crate) fn unsettled(self) -> Self {
+        match self {
+            Self::Failed(message) | Self::Unreachable(message) => Self::Unsettled(message),
+            other => other,
+        }
     }
 
     /// A write to standard output that failed.
@@ -117,6 +130,7 @@ pub(crate) fn exit(outcome: Result<(), Failure>) -> ExitCode {
             return exit_code::bad_configuration();
         }
         Err(Failure::Failed(message)) => (message, exit_code::failure()),
+        Err(Failure::Unsettled(message)) => (message, exit_code::unsettled()),
         Err(Failure::NotChecked(message)) => (message, exit_code::not_checked()),
         Err(Failure::Unreachable(message)) => (message, exit_code::unreachable()),
     };

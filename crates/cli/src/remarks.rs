@@ -2,7 +2,7 @@
 
 use milepost_ops::{Code, Remark, Remedy, quote};
 
-use crate::typed;
+use crate::typed::TypedCommand;
 
 /// The message and its remedy.
 pub(crate) fn sentence(remark: &Remark) -> String {
@@ -21,18 +21,29 @@ pub(crate) fn sentence(remark: &Remark) -> String {
             "add --begin-at earliest to read them, however old, or --begin-at latest to read only new ones"
                 .to_owned()
         }
-        Remedy::WaitForMembers => "check its output, or use --wait-for-members".to_owned(),
-        Remedy::AssumeDead => "if it is dead, add --assume-dead".to_owned(),
-        Remedy::WithoutBadRecord => "--without-bad-record leaves it out".to_owned(),
-        Remedy::Accept(codes) => match typed::typed_with_flag("--accept", codes) {
-            Some(command) => format!("to go on anyway, run: {command}"),
-            None => format!("to go on anyway, add --accept {codes}"),
-        },
+        Remedy::Create => "to create it, use group create".to_owned(),
+        Remedy::ByRecord => {
+            "group import and group copy find the very record with --by-record, or a near one with --by-time"
+                .to_owned()
+        }
+        Remedy::WaitForMembers => "wait longer with --wait-for-members".to_owned(),
+        Remedy::AssumeDead => {
+            "wait longer with --wait-for-members, or add --assume-dead if it is dead".to_owned()
+        }
+        Remedy::Accept(codes) => to_accept(codes),
         Remedy::Event(id) => {
             format!("to do it anyway, add --event {id} --accept {}", Code::SkipsRecords.name())
         }
         Remedy::Match(expression) => format!("use --match {}", quote::quoted(expression)),
-        Remedy::Command(_) | Remedy::Manual(_) => return remark.to_string(),
+        Remedy::None | Remedy::Command(_) | Remedy::Manual(_) => return remark.to_string(),
     };
     format!("{}; {remedy}", remark.message)
+}
+
+/// The command that goes on in spite of these codes.
+pub(crate) fn to_accept(codes: &str) -> String {
+    match TypedCommand::new() {
+        Some(typed) => format!("to go on anyway, run: {}", typed.with(&["--accept", codes])),
+        None => format!("to go on anyway, add --accept {codes}"),
+    }
 }

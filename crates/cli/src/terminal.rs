@@ -67,10 +67,10 @@ pub(crate) fn user(session: &Session) -> String {
     named.unwrap_or_else(|| format!("uid {}", rustix::process::getuid().as_raw()))
 }
 
-/// Writes warnings to standard error. Only a possible loss has capital letters.
+/// Writes warnings to standard error. A note has no label.
 pub(crate) fn say_warnings(warnings: &[Remark]) {
     for warning in Remark::fold(warnings) {
-        let label = if warning.may_lose_records() { "WARNING" } else { "warning" };
-        say(&format!("{label}: {}", remarks::sentence(&warning)));
+        let label = if warning.needs_consent() { "WARNING: " } else { "" };
+        say(&format!("{label}{}", remarks::sentence(&warning)));
     }
 }

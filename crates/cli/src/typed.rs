@@ -1,10 +1,13 @@
 //! The command line as the user typed it, with a mistake corrected.
 
 use std::ffi::OsString;
+use std::fmt;
 
-use crate::host;
+use clap::Parser as _;
 use milepost_kafka_admin::{TargetError, TimeError};
 use milepost_ops::quote::quoted;
+
+use crate::{Arguments, host};
 
 /// Why a time is invalid, and on the next line the typed command with the time that was probably meant.
 pub(crate) fn correction(error: &TimeError) -> String {
@@ -22,13 +25,66 @@ pub(crate) fn typed_with(word: &str, others: &[&str]) -> Option<String> {
     replaced(&typed()?, word, others)
 }
 
-/// The typed command, with a further flag.
-pub(crate) fn typed_with_flag(flag: &str, value: &str) -> Option<String> {
-    let words = typed()?;
-    let (flags, operands) = words.split_at(words.iter().position(|word| word == "--").unwrap_or(words.len()));
-    Some(line(
-        flags.iter().map(String::as_str).chain([flag, value]).chain(operands.iter().map(String::as_str)),
-    ))
+/// The typed command, to which a remedy is applied.
+#[derive(Clone)]
+pub(crate) struct TypedCommand {
+    /// The words before `--`.
+    words: Vec<String>,
+    /// The other words, with `--`.
+    operands: Vec<String>,
+}
+
+impl TypedCommand {
+    /// Returns `None` if the command cannot be printed for pasting.
+    pub(crate) fn new() -> Option<Self> {
+        let mut words = typed()?;
+        let operands = words.split_off(words.iter().position(|word| word == "--").unwrap_or(words.len()));
+        Some(Self { words, operands })
+    }
+
+    /// Adds flags and their values.
+    pub(crate) fn with(mut self, flags: &[&str]) -> Self {
+        self.words.extend(flags.iter().map(|&flag| flag.to_owned()));
+        self
+    }
+
+    /// Removes a flag that has no value.
+    pub(crate) fn without(mut self, flag: &str) -> Self {
+        self.words.retain(|word| word != flag);
+        self
+    }
+
+    /// Removes a flag together with its value.
+    pub(crate) fn without_value_of(mut self, flag: &str) -> Self {
+        if let Some(index) = self.words.iter().position(|word| word == flag) {
+            self.words.drain(index..self.words.len().min(index + 2));
+        }
+        self.words.retain(|word| word.split_once('=').is_none_or(|(name, _)| name != flag));
+        self
+    }
+
+    /// Turns a subcommand into another one.
+    pub(crate) fn with_verb(mut self, old: &str, new: &str) -> Self {
+        if let Some(verb) = self.words.iter_mut().find(|word| *word == old) {
+            new.clone_into(verb);
+        }
+        self
+    }
+
+    /// Whether the program would accept these words.
+    pub(crate) fn is_valid(&self) -> bool {
+        Arguments::try_parse_from(std::iter::once("milepost").chain(self.all_words())).is_ok()
+    }
+
+    fn all_words(&self) -> impl Iterator<Item = &str> {
+        self.words.iter().chain(&self.operands).map(String::as_str)
+    }
+}
+
+impl fmt::Display for TypedCommand {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&line(self.all_words()))
+    }
 }
 
 /// The words of the command line. `None` if they are not UTF-8, because such a command cannot be printed for

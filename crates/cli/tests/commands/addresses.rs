@@ -76,7 +76,7 @@ fn the_address_of_a_group_gets_the_answer_of_its_name() {
         ("group reset GROUP earliest --dry-run", 2),
         ("group reset GROUP earliest --all-topics --dry-run", 0),
         ("group reset GROUP 99 --topic t --dry-run", 0),
-        ("group reset GROUP 99 --topic t --strict --dry-run", 1),
+        ("group reset GROUP @2099-01-01T00:00Z --topic t --yes", 1),
         ("group reset GROUP 0 --lane t:0 --dry-run", 2),
         ("group create GROUP 0 --topic t --dry-run", 1),
         ("group skip GROUP --topic t:0 --dry-run", 0),

@@ -101,7 +101,7 @@ fn a_finding_and_its_fix_outlast_a_compaction_and_the_cache() {
     }
 
     let fix: Vec<&str> = found[0]["fix"].as_str().unwrap().split(' ').skip(1).collect();
-    server.run(&[&fix[..], &["--yes", "--strict"]].concat()).ok();
+    server.run(&[&fix[..], &["--yes"]].concat()).ok();
     let consumed = server.run(&["consume", "t", "--group", "g", "--until-end"]).lines();
     assert_eq!(consumed, ["2", "3", "4", "5", "6", "7", "8", "9"]);
 

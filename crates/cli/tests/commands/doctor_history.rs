@@ -215,15 +215,15 @@ fn strict_refuses_a_change_while_a_reader_that_is_not_a_member_commits() {
         (1..=4).map(move |offset| committed(group, offset, ago(last_ms + (4 - offset) * 5_000), None))
     };
     let server = server_with(commits("ended", HOUR_MS).chain(commits("running", -MINUTE_MS)));
-    let rewind = |group, flag| server.run(&["group", "reset", group, "1", "--topic=t", "--yes", flag]);
+    let rewind = |group| server.run(&["group", "reset", group, "1", "--topic=t", "--yes"]);
 
-    let refused = rewind("running", "--strict");
+    let refused = rewind("running");
     assert!(
         refused.code == 1 && refused.stderr.contains("WARNING: running: a consumer without"),
         "{refused:?}"
     );
     assert_eq!(server.run(&["group", "export", "running", "--as", "csv"]).lines(), ["t,0,4"]);
-    rewind("ended", "--strict").ok();
+    rewind("ended").ok();
 }
 
 #[test]

@@ -160,7 +160,7 @@ fn a_plan_that_changes_nothing_writes_nothing() {
     let commits = || server.run(&["offsets", "history", "g", "--no-headers"]).lines().len();
     let before = commits();
     let ran = server.run(&["group", "reset", "g", "4", "--topic", "t:0", "--yes"]);
-    assert_eq!(ran.stderr, "milepost: nothing to change: the committed offsets are already there\n");
+    assert_eq!(ran.stderr, "milepost: nothing to change: the positions are already there\n");
     assert!(ran.stdout.is_empty(), "{ran:?}");
     assert_eq!((ran.code, commits()), (0, before));
     assert!(server.run(&["group", "snapshot", "list", "--no-headers"]).lines().is_empty());
@@ -187,8 +187,12 @@ fn a_missing_group_is_reported_as_such() {
         [["copy", "gone", "new"].as_slice(), &["delete-offsets", "gone", "--topic", "t"], &["peek", "gone"]]
     {
         let ran = server.run(&[&["group"], verb].concat());
-        assert_eq!(ran.stderr, "milepost: gone: the group does not exist [GROUP_ID_NOT_FOUND]\n", "{verb:?}");
+        let unchanged = if verb[0] == "peek" { "" } else { "nothing was changed: " };
+        let expected = format!("milepost: {unchanged}gone: the group does not exist [GROUP_ID_NOT_FOUND]\n");
+        assert_eq!(ran.stderr, expected, "{verb:?}");
     }
+    let pattern = server.run(&["group", "delete", "th*", "--yes"]);
+    assert!(pattern.code == 1 && pattern.stderr.contains("--match"), "{pattern:?}");
 }
 
 #[test]
@@ -218,7 +222,7 @@ fn a_reset_does_not_create_a_mistyped_group() {
     for target in ["earliest", "group:billing"] {
         let ran = server.run(&["group", "reset", "biling", target, "--topic", "t", "--yes"]);
         assert_eq!((ran.code, ran.stdout.as_str()), (1, ""), "{ran:?}");
-        assert!(ran.stderr.contains("biling: the group does not exist; similar: billing."), "{ran:?}");
+        assert!(ran.stderr.contains("biling: the group does not exist; similar: billing;"), "{ran:?}");
     }
     assert_eq!(server.run(&["group", "list", "--no-headers", "--columns", "group"]).ok(), "billing\n");
 }
@@ -293,7 +297,7 @@ fn an_exclusion_alone_changes_nothing_and_one_that_matches_no_group_warns() {
     for change in ["group delete", "group reset earliest --all-topics"] {
         let alone = run(&format!("{change} --exclude billing,audit --yes"));
         assert!(alone.code == 2 && alone.stderr.contains("--exclude alone selects nothing"), "{alone:?}");
-        let mistaken = run(&format!("{change} --all-groups --exclude billing,audit --strict --yes"));
+        let mistaken = run(&format!("{change} --all-groups --exclude billing,audit --yes"));
         assert!(mistaken.code != 0 && mistaken.stderr.contains("leaves out no group"), "{mistaken:?}");
     }
 

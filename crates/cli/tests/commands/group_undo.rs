@@ -169,7 +169,7 @@ fn undo_a_reset(server: &Server) {
     let found = skips(server);
     let says = found[0]["says"].as_str().unwrap();
     assert!(says.starts_with("skipped 7 records of t:0 (offsets 3 to 9; 9 in all 2 partitions)"), "{says}");
-    let planned = run_printed(server, found[0]["fix"].as_str().unwrap(), &["--dry-run", "--strict"]);
+    let planned = run_printed(server, found[0]["fix"].as_str().unwrap(), &["--dry-run"]);
     assert_says(&planned, 0, &["recovers up to 9 records", "no earlier offset is known in t:1"]);
 
     let undone = server.run(&["group", "undo", "g", "--yes"]).ok();
@@ -264,13 +264,13 @@ fn a_late_copy_with_a_condition_moves_nothing_and_names_its_doubt() {
 }
 
 #[test]
-fn strict_refuses_an_empty_plan_that_leaves_records_without_an_offset() {
+fn an_empty_plan_notes_records_without_an_offset() {
     let server = server();
     consume(&server, &[(0, 3)]);
-    let replay = ["group", "reset", "g", "3", "--topic", "t:0", "--only-back", "--yes", "--strict"];
+    let replay = ["group", "reset", "g", "3", "--topic", "t:0", "--only-back", "--yes"];
     server.run(&replay).ok();
     server.run_with(&["produce", "t", "--partition", "1"], "a\n").ok();
-    assert_says(&server.run(&replay), 1, &["no usable offset in t:1"]);
+    assert_says(&server.run(&replay), 0, &["no usable offset in t:1"]);
 }
 
 #[test]
@@ -522,7 +522,7 @@ fn without_a_history_an_undo_asks_only_if_the_present_offsets_show_a_newer_chang
     consume(&server, &[(0, 3), (1, 1)]);
     server.run(&["group", "reset", "g", "latest", "--topic", "t:0", "--yes"]).ok();
     reset(&server, &[(1, 3)]);
-    server.run(&["group", "undo", "g", "--dry-run", "--strict"]).ok();
+    server.run(&["group", "undo", "g", "--dry-run"]).ok();
 
     reset(&server, &[(0, 5)]);
     let refused = server.run(&["group", "undo", "g", "--yes"]);
@@ -531,19 +531,18 @@ fn without_a_history_an_undo_asks_only_if_the_present_offsets_show_a_newer_chang
 }
 
 #[test]
-fn a_second_undo_says_which_change_it_repeats_and_fails_strict() {
+fn a_second_undo_says_which_change_it_repeats_and_needs_consent() {
     for server in [server(), server_without_history()] {
         consume(&server, &[(0, 8)]);
         reset(&server, &[(0, 0)]);
-        server.run(&["group", "undo", "g", "--yes", "--strict"]).ok();
+        server.run(&["group", "undo", "g", "--yes"]).ok();
 
-        let retried = server.run(&["group", "undo", "g", "--yes", "--strict"]);
+        let retried = server.run(&["group", "undo", "g", "--yes"]);
         assert_says(&retried, 1, &["WARNING: g: this takes back an undo, and so repeats the reset "]);
         assert_eq!(committed(&server, "g")[0].1, 8);
 
         let elsewhere = server.folder.path().join("colleague").display().to_string();
-        let by_colleague =
-            server.run(&["group", "undo", "g", "--yes", "--strict", "--snapshots", &elsewhere]);
+        let by_colleague = server.run(&["group", "undo", "g", "--yes", "--snapshots", &elsewhere]);
         assert_says(&by_colleague, 1, &["and so repeats the reset "]);
 
         assert_says(&server.run(&["group", "undo", "g", "--yes"]), 1, &["--accept repeats-change"]);

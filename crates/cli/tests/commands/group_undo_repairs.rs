@@ -40,26 +40,26 @@ fn a_deletion_on_purpose_gets_no_undo_as_a_fix_and_its_undo_counts_the_whole_rep
         server.run_with(&["produce", "t", "--partition", "1"], "a\nb\nc\n").ok();
         consume(&server, &[(0, 8), (1, 3)]);
         let undos = change(&server, "group delete g");
-        let check = |code, parts: &[&str]| {
+        let check = |parts: &[&str]| {
             for undo in &undos {
-                assert_says(&run_printed(&server, undo, &["--live", "--strict", "--dry-run"]), code, parts);
+                assert_says(&run_printed(&server, undo, &["--live", "--dry-run"]), 0, parts);
             }
             let doctor = run(&server, "doctor g --format json");
             assert!(!doctor.stdout.contains("group undo"), "{doctor:?}");
         };
-        check(0, &[]);
+        check(&[]);
 
         let mut cluster = client(&server);
         let mut member = GroupMember::new(&mut cluster, GroupOptions::new("g"), &["t".to_owned()]).unwrap();
         while !matches!(member.poll(&mut cluster, Duration::from_secs(1)).unwrap(), GroupEvent::Assigned(_)) {
         }
-        check(1, &["SKIPS up to 11 unread records", "ends a replay"]);
+        check(&["SKIPS up to 11 unread records", "ends a replay"]);
         member.leave(&mut cluster).unwrap();
         consume(&server, &[(0, 2)]);
-        check(1, &["SKIPS up to 9 unread records", "ends a replay"]);
+        check(&["SKIPS up to 9 unread records", "ends a replay"]);
         assert_says(
-            &run(&server, "group undelete g --yes --strict"),
-            1,
+            &run(&server, "group undelete g --dry-run"),
+            0,
             &["SKIPS up to 3 unread records", "ends a replay"],
         );
     }
@@ -73,9 +73,9 @@ fn offsets_that_have_vanished_are_a_newer_event() {
     consume(&server, &[(0, 9)]);
     delete(&server);
     let refused = run(&server, "group undo g --yes");
-    assert_says(&refused, 1, &["nothing was changed, because its offsets were deleted or have expired"]);
-    assert_says(&run_printed(&server, &refused.stderr, &["--yes", "--strict"]), 1, &["would repeat all"]);
-    run_printed(&server, &refused.stderr, &["--yes"]).ok();
+    assert_says(&refused, 1, &["nothing was changed: g: its offsets were deleted or have expired"]);
+    assert_says(&run_printed(&server, &refused.stderr, &["--yes"]), 1, &["would repeat all"]);
+    run_printed(&server, &refused.stderr, &["--yes", "--accept", "uncertain-event"]).ok();
     assert_eq!(committed(&server, "g"), at(1));
 }
 
@@ -86,17 +86,13 @@ fn the_undo_of_a_rewind_warns_only_of_the_skipped_records_that_it_has_brought_ba
         for group in ["g".to_owned(), format!("kafka://{}/g", server.bootstrap)] {
             for way in 0..2 {
                 let undos = change(&server, &format!("group reset {group} earliest --topic t:0"));
-                run_printed(&server, &undos[way], &["--yes", "--strict"]).ok();
+                run_printed(&server, &undos[way], &["--yes"]).ok();
                 assert_eq!(offsets(&server), [6]);
             }
         }
         change(&server, "group reset g 9 --topic t:0");
         for undo in change(&server, "group reset g 2 --topic t:0") {
-            assert_says(
-                &run_printed(&server, &undo, &["--yes", "--strict"]),
-                1,
-                &["check that nobody needs them"],
-            );
+            assert_says(&run_printed(&server, &undo, &["--yes"]), 1, &["check that nobody needs them"]);
         }
         assert_eq!(offsets(&server), [2]);
     }
@@ -108,7 +104,7 @@ fn an_undo_leaves_a_first_offset_at_the_start_of_its_log() {
         for server in servers() {
             consume(&server, &[(0, 3)]);
             let undos = change(&server, "group reset g latest --topic t");
-            let undone = run_printed(&server, &undos[way], &["--yes", "--strict"]);
+            let undone = run_printed(&server, &undos[way], &["--yes"]);
             assert_says(&undone, 0, &["keeps its first offset in t:1"]);
             assert_eq!(offsets(&server), [3, 0]);
         }
@@ -121,7 +117,7 @@ fn the_undo_of_a_skip_without_an_earlier_offset_goes_to_the_start_of_the_log() {
         for server in servers() {
             consume(&server, &[(1, 0)]);
             let undos = change(&server, "group skip g --topic t:0 --offset 0");
-            run_printed(&server, &undos[way], &["--yes", "--strict"]).ok();
+            run_printed(&server, &undos[way], &["--yes"]).ok();
             assert_eq!(offsets(&server), [0, 0]);
         }
     }
@@ -134,7 +130,7 @@ fn reading_in_another_partition_does_not_make_the_undo_of_an_own_change_ask() {
         consume(&server, &[(0, 3), (1, 1)]);
         change(&server, "group reset g 8 --topic t:0");
         consume(&server, &[(0, 9), (1, 3)]);
-        run(&server, "group undo g --yes --strict").ok();
+        run(&server, "group undo g --yes").ok();
         assert_eq!(offsets(&server), [3, 3]);
     }
 }
@@ -147,7 +143,7 @@ fn among_unknown_steps_the_undo_lists_the_candidates() {
     }
     let refused = run(&server, "group undo g --yes");
     assert_says(&refused, 1, &["from 1 to 3", "choose one with --event"]);
-    run_printed(&server, line_with(&refused.stderr, "from 3 to 8"), &["--yes", "--strict"]).ok();
+    run_printed(&server, line_with(&refused.stderr, "from 3 to 8"), &["--yes"]).ok();
     assert_says(&run(&server, "group undo g --yes"), 1, &["would skip 5 records again"]);
     assert_eq!(offsets(&server), [3]);
 }
@@ -170,12 +166,12 @@ fn the_way_back_from_beyond_the_end_hides_no_skip() {
     consume(&server, &[(0, 4)]);
     reset(&server, &[(0, 5_000)]);
     assert_says(
-        &run(&server, "group reset g 7 --topic t:0 --yes --strict"),
-        1,
+        &run(&server, "group reset g 7 --topic t:0 --dry-run"),
+        0,
         &["SKIPS up to 7", "does not show what the group has read"],
     );
     consume(&server, &[(0, 10)]);
-    run(&server, "group undo g --yes --strict").ok();
+    run(&server, "group undo g --yes").ok();
     assert_eq!(committed(&server, "g"), at(4));
 }
 
@@ -186,7 +182,7 @@ fn commits_without_epochs_do_not_make_the_undo_of_an_own_change_ask() {
         reset(&server, &[(0, 3), (1, 1)]);
         change(&server, "group reset g 8 --topic t:0");
         reset(&server, &[(0, 9), (1, 3)]);
-        assert_says(&run(&server, "group undo g --yes --strict"), 0, &["; if "]);
+        assert_says(&run(&server, "group undo g --yes"), 0, &["recovers up to 5 records"]);
         assert_eq!(offsets(&server), [3, 3]);
     }
 }
@@ -196,11 +192,7 @@ fn the_undo_of_a_backfill_warns() {
     for server in servers() {
         change(&server, "group create g 6 --topic t:0");
         for undo in change(&server, "group reset g earliest --topic t:0") {
-            assert_says(
-                &run_printed(&server, &undo, &["--yes", "--strict"]),
-                1,
-                &[" 6 ", "nobody needs them"],
-            );
+            assert_says(&run_printed(&server, &undo, &["--yes"]), 0, &[" 6 ", "ends a replay"]);
         }
     }
 }
@@ -211,7 +203,7 @@ fn the_fix_of_a_negative_offset_is_its_undo() {
     consume(&server, &[(0, 4)]);
     reset(&server, &[(0, -1)]);
     let found = run(&server, "doctor g --format csv --columns rule,fix").stdout;
-    run_printed(&server, line_with(&found, "negative-offset"), &["--yes", "--strict"]).ok();
+    run_printed(&server, line_with(&found, "negative-offset"), &["--yes"]).ok();
     assert_eq!(committed(&server, "g"), at(4));
 }
 
@@ -220,7 +212,7 @@ fn the_undo_of_deleted_offsets_does_not_warn_of_the_records_before_the_group() {
     let server = server();
     change(&server, "group create g latest --topic t");
     change(&server, "group delete-offsets g --topic t:0");
-    run(&server, "group undo g --yes --strict").ok();
+    run(&server, "group undo g --yes").ok();
     assert_eq!(offsets(&server), [10, 0]);
 }
 
@@ -245,11 +237,7 @@ fn the_undo_of_an_own_rescue_warns_with_the_offsets_and_needs_consent() {
         consume(&server, &[(0, 3)]);
         change(&server, "group reset g +1 --topic t:0");
         for undo in change(&server, "group reset g earliest --topic t:0") {
-            assert_says(
-                &run_printed(&server, &undo, &["--yes", "--strict"]),
-                1,
-                &["never have read t:0 (offset 3)"],
-            );
+            assert_says(&run_printed(&server, &undo, &["--yes"]), 1, &["never have read t:0 (offset 3)"]);
         }
         assert_says(&run(&server, "group undo g --yes"), 1, &["--accept skips-records"]);
         run(&server, "group undo g --yes --accept skips-records").ok();
@@ -259,8 +247,8 @@ fn the_undo_of_an_own_rescue_warns_with_the_offsets_and_needs_consent() {
 
 #[test]
 fn our_server_sees_where_a_new_group_begins() {
-    for (from, code, parts) in
-        [("earliest", 0, &[][..]), ("latest", 1, &["never have read t:0 (offsets 0 to 9)"])]
+    for (from, parts) in
+        [("earliest", &[][..]), ("latest", &["never have read t:0 (offsets 0 to 9)"])]
     {
         let server = server();
         let config = server.folder.path().join("app.properties");
@@ -270,7 +258,7 @@ fn our_server_sees_where_a_new_group_begins() {
         run(&server, &format!("{command} --group g --from {from}")).ok();
         consume(&server, &[(0, 10)]);
         change(&server, "group reset g earliest --topic t:0");
-        assert_says(&run(&server, "group undo g --yes --strict"), code, parts);
+        assert_says(&run(&server, "group undo g --yes"), 0, parts);
     }
 }
 
@@ -311,7 +299,7 @@ fn polls_replace_no_exact_event_and_the_fixes_from_both_sources_work() {
     for flags in ["", " --history 0"] {
         assert!(!doctor(flags).contains("skipped-records"), "{flags}");
     }
-    run(&server, "group undo g --yes --strict").ok();
+    run(&server, "group undo g --yes").ok();
     assert_eq!(committed(&server, "g"), at(3));
 }
 
@@ -347,16 +335,16 @@ fn the_undo_of_another_tools_deletion_warns_before_it_ends_a_replay() {
         server.run_with(&["produce", "t", "--partition", "1"], "a\nb\nc\n").ok();
         consume(&server, &[(0, 8), (1, 3)]);
         delete(&server);
-        run(&server, "group undo g --dry-run --strict").ok();
+        run(&server, "group undo g --dry-run").ok();
         consume(&server, &[(0, 2)]);
         assert_says(
-            &run(&server, "group undo g --yes --strict"),
-            1,
+            &run(&server, "group undo g --dry-run"),
+            0,
             &["SKIPS up to 9 unread records", "ends a replay"],
         );
         assert_says(
-            &run(&server, "group undelete g --yes --strict"),
-            1,
+            &run(&server, "group undelete g --dry-run"),
+            0,
             &["SKIPS up to 3 unread records", "ends a replay"],
         );
     }
@@ -406,10 +394,10 @@ fn an_undo_names_the_earlier_skip_in_another_partition_as_a_second_thing_to_undo
     std::thread::sleep(Duration::from_millis(milepost_history::PARTS_WITHIN_MS.unsigned_abs()));
     reset(&server, &[(1, 4)]);
 
-    let refused = run(&server, "group undo g --yes --strict");
+    let refused = run(&server, "group undo g --yes");
     assert_says(&refused, 1, &["undo each event by its id, this one with --event "]);
-    run_printed(&server, line_with(&refused.stderr, "; run: "), &["--yes", "--strict"]).ok();
+    run_printed(&server, line_with(&refused.stderr, "; run: "), &["--yes"]).ok();
     let (_, id) = line_with(&refused.stderr, "this one with").rsplit_once(' ').unwrap();
-    run(&server, &format!("group undo g --yes --strict --event {id}")).ok();
+    run(&server, &format!("group undo g --yes --event {id}")).ok();
     assert_eq!(offsets(&server), [3, 1]);
 }

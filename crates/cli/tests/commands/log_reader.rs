@@ -112,7 +112,7 @@ fn a_reset_reads_no_old_commits_that_its_plan_does_not_need() {
     let reset = ["group", "reset", "g", "3", "--topic", "t", "--dry-run"];
     server.run(&reset).ok();
     assert!(!has_read_old_commits());
-    server.run(&[&reset[..], &["--strict"]].concat()).ok();
+    server.run(&["group", "reset", "g", "+0", "--topic", "t", "--renew", "--dry-run"]).ok();
     assert!(has_read_old_commits());
 }
 

@@ -167,7 +167,7 @@ fn a_copy_starts_an_empty_partition_without_a_word() {
     run("topic create orders --partitions 2").ok();
     run("group create g latest --topic orders:0 --yes").ok();
 
-    let copied = run("group copy g copy --yes --strict");
+    let copied = run("group copy g copy --yes");
     assert!(copied.code == 0 && !copied.stderr.contains("orders:1"), "{copied:?}");
     server.run_with(&["produce", "orders", "--partition", "1"], "late").ok();
 

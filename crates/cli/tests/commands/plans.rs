@@ -30,18 +30,12 @@ fn lagging() -> Server {
 fn a_move_that_passes_unread_records_warns_and_strict_refuses_it() {
     let server = lagging();
     let plan = run(&server, "group reset g 5 --topic t --dry-run --format json").json();
-    assert_eq!(codes(&plan, "warnings"), ["named-skip only-back"]);
+    assert_eq!(codes(&plan, "warnings"), ["named-skip none"]);
     assert_eq!(plan["clusters"][0]["address"], json!(server.bootstrap));
     let asked = run(&server, "group reset g 5 --topic t");
     assert!(asked.stderr.contains("offsets of g, and SKIP 3 unread records?"), "{asked:?}");
 
-    let refused = run(&server, "group reset g 5 --topic t --yes --strict --format json");
-    assert_eq!(refused.code, 1, "{refused:?}");
-    assert_eq!(codes(&serde_json::from_str(&refused.stdout).unwrap(), "refusals"), ["strict manual"]);
-    assert_eq!(offsets(&server, "g"), [2, 8]);
-
-    // Whoever asks for the end has chosen the skip.
-    run(&server, "group reset g latest --topic t --dry-run --strict").ok();
+    // Whoever names the offset has chosen the skip.
     run(&server, "group reset g 5 --topic t --yes").ok();
     assert_eq!(offsets(&server, "g"), [5, 5]);
 }
@@ -51,18 +45,16 @@ fn only_back_leaves_the_partitions_that_lag_and_gives_no_first_offset_after_reco
     let server = lagging();
     for name in ["g".to_owned(), format!("kafka://{}/g", server.bootstrap)] {
         commit(&server, "g", &[(1, 8, Some(0), "")]);
-        server.run(&["group", "reset", &name, "5", "--topic", "t", "--only-back", "--strict", "--yes"]).ok();
+        server.run(&["group", "reset", &name, "5", "--topic", "t", "--only-back", "--yes"]).ok();
         assert_eq!(offsets(&server, "g"), [2, 5]);
     }
 
     commit(&server, "half", &[(1, 8, Some(0), "")]);
-    assert_eq!(run(&server, "group reset half 5 --topic t --strict --yes").code, 1);
-    assert_eq!(run(&server, "group reset half 5 --topic t --only-back --strict --yes").code, 1);
     let refused = run(&server, "group reset half 5 --topic t --only-back --yes --format json");
     assert_eq!(codes(&serde_json::from_str(&refused.stdout).unwrap(), "refusals"), ["needs-begin begin-at"]);
     assert_eq!(offsets(&server, "half"), [Value::Null, json!(8)]);
 
-    run(&server, "group reset half 5 --topic t --only-back --begin-at earliest --yes --strict").ok();
+    run(&server, "group reset half 5 --topic t --only-back --begin-at earliest --yes").ok();
     assert_eq!(offsets(&server, "half"), [0, 5]);
 }
 
@@ -83,7 +75,7 @@ fn a_renewal_keeps_an_offset_outside_the_log() {
     let server = server();
     commit(&server, "g", &[(0, 99, None, "state")]);
     let renewed = run(&server, "group reset g +0 --topic t --renew --yes --format json").json();
-    assert!(codes(&renewed, "warnings").contains(&"no-offset manual".to_owned()), "{renewed}");
+    assert!(codes(&renewed, "warnings").contains(&"no-offset none".to_owned()), "{renewed}");
     assert_eq!(offsets(&server, "g")[0], 99);
     assert!(renewed["undo"].is_null(), "{renewed}");
     assert_eq!(partitions(&server, "g")[0]["metadata"], "state");
@@ -106,14 +98,14 @@ fn a_plan_for_200_partitions_and_its_result_fit_on_a_screen() {
         ran.stdout.lines().chain(ran.stderr.lines()).map(|line| line.chars().count().div_ceil(100)).sum();
     assert!(height <= 12 && ran.stdout.starts_with("cluster: "), "{ran:?}");
     assert!(ran.stdout.contains("398 in 199 partitions  3 in 1 partition"), "{ran:?}");
-    assert!(ran.stderr.contains("SKIPS 3 unread records in g wide:17;"), "{ran:?}");
+    assert!(ran.stderr.contains("SKIPS 3 unread records in g wide:17\n"), "{ran:?}");
 }
 
 #[test]
 fn a_shell_pattern_and_a_mistyped_setting_are_warnings() {
     let server = lagging();
     commit(&server, "latest-prices", &[(0, 2, None, "")]);
-    let refused = run(&server, "group delete --match test-* --yes --strict");
+    let refused = run(&server, "group delete --match test-* --yes");
     assert!(refused.code == 1 && refused.stderr.contains("use --match '^test-'"), "{refused:?}");
     assert_eq!(offsets(&server, "latest-prices")[0], 2);
 
@@ -173,7 +165,7 @@ fn a_skip_keeps_what_the_library_has_finished() {
         |text: &str| format!("{text}:{:08x}", crc32c::crc32c(format!("g:t:0:{text}").as_bytes()));
     // One record is unfinished, and six behind it are finished.
     commit(&server, "g", &[(0, 2, Some(0), &with_checksum("milepost:done=1:2:7:bg"))]);
-    let skipped = run(&server, "group skip g --topic t:0 --offset 2 --yes --strict --format json").json();
+    let skipped = run(&server, "group skip g --topic t:0 --offset 2 --yes --format json").json();
     assert!(codes(&skipped, "warnings").is_empty(), "{skipped}");
     assert_eq!(partitions(&server, "g")[0]["metadata"], json!(with_checksum("milepost:done=1:3:7:ag")));
 }
@@ -200,8 +192,8 @@ fn a_late_first_offset_warns_by_name_and_by_address() {
     commit(&server, "half", &[(1, 8, Some(0), "")]);
     for name in ["half".to_owned(), format!("kafka://{}/half", server.bootstrap)] {
         let plan = run(&server, &format!("group reset {name} 5 --topic t --dry-run --format json")).json();
-        assert_eq!(codes(&plan, "warnings")[0], "named-skip only-back");
-        run(&server, &format!("group reset {name} latest --topic t --dry-run --strict")).ok();
+        assert_eq!(codes(&plan, "warnings")[0], "named-skip none");
+        run(&server, &format!("group reset {name} latest --topic t --dry-run")).ok();
     }
 }
 

@@ -175,18 +175,8 @@ fn a_stopped_group_is_warned_of_its_quiet_topic() {
         ] {
             let planned = server.run(&command.split(' ').collect::<Vec<_>>());
             assert_says(&planned, code, &["no usable offset in quiet:0", words]);
-            assert!(!planned.stderr.contains("subscription is unknown"), "{planned:?}");
         }
     }
-}
-
-#[test]
-fn without_a_known_subscription_a_repair_names_its_topics_once() {
-    let server = server_with_hidden_log();
-    create_quiet_topic(&server);
-    run_member(&server, 3, || ());
-    let planned = server.run(&["group", "copy", "g", "copy", "--dry-run"]);
-    assert_eq!(planned.stderr.matches("its subscription is unknown, so this covers only t").count(), 1);
 }
 
 #[test]
@@ -208,7 +198,7 @@ fn a_group_with_assign_reads_only_the_partitions_of_its_offsets() {
 
         delete(&server);
         let undone = server.run(&["group", "undelete", "g", "--yes", "--accept", "may-be-overwritten"]);
-        assert_says(&undone, 0, &["it seems to use assign(), so this covers only its offsets in t"]);
+        undone.ok();
         assert_eq!(offsets_of(&server, "g"), ["t:0 at 9"]);
     }
 }

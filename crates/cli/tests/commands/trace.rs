@@ -82,7 +82,7 @@ fn a_skipped_record_is_committed_only_after_its_undo_and_its_reading() {
     assert_eq!(answers(&server, &[3, 4, 7, 8]), ["committed", "skipped", "skipped", "waiting"]);
     let skipped = record(&server, 5);
     assert_eq!(run_printed(&server, skipped["print"].as_str().unwrap(), &[]).lines(), ["5"]);
-    run_printed(&server, skipped["groups"][0]["undo"].as_str().unwrap(), &["--yes", "--strict"]).ok();
+    run_printed(&server, skipped["groups"][0]["undo"].as_str().unwrap(), &["--yes"]).ok();
     assert_eq!(offsets_of(&server, "g"), ["t:0 at 4"]);
     assert_eq!(answers(&server, &[3, 5]), ["committed", "waiting"]);
 

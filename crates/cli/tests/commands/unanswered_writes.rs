@@ -59,7 +59,7 @@ fn a_write_that_did_not_arrive_has_failed_and_the_undo_is_printed() {
     let proxied = proxied();
     proxied.lose(OFFSET_COMMIT, Loss::Request);
     let ran = run(&proxied, &["group", "reset", "g", "5", "--all", "--yes"]);
-    assert!(ran.code == 4 && ran.stdout.contains("g: 2 partitions FAILED"), "{ran:?}");
+    assert!(ran.code == 6 && ran.stdout.contains("g: 2 partitions FAILED"), "{ran:?}");
     assert!(ran.stdout.contains("undo: milepost group snapshot restore"), "{ran:?}");
     assert!(ran.stderr.contains("the change is incomplete"), "{ran:?}");
     assert!(ran.stderr.contains("the outcome is unknown"), "the commit could still arrive: {ran:?}");
@@ -80,7 +80,7 @@ fn a_write_that_cannot_be_verified_is_reported_as_unknown() {
     eventually("the commit is done, and its answer lost", || proxied.lost() > 0);
     proxied.lose(OFFSET_FETCH, Loss::Answer);
     let ran = reset.end();
-    assert!(ran.code == 4 && ran.stderr.contains("the outcome is unknown"), "{ran:?}");
+    assert!(ran.code == 6 && ran.stderr.contains("the outcome is unknown"), "{ran:?}");
     assert_eq!(committed(&proxied), [Some(5), Some(5)]);
 }
 
@@ -90,7 +90,7 @@ fn a_failed_rebuild_is_reported_and_can_be_undone_with_the_printed_command() {
     proxied.lose(OFFSET_COMMIT, Loss::Request);
     let rebuild = ["group", "delete-offsets", "g", "--topic", "t:0", "--rebuild", "--yes"];
     let ran = run(&proxied, &rebuild);
-    assert_eq!(ran.code, 4, "{ran:?}");
+    assert_eq!(ran.code, 6, "{ran:?}");
     assert!(ran.stderr.contains("the group was deleted, but this offset was not committed again"), "{ran:?}");
     assert_eq!(committed(&proxied), []);
     let undo = ran.stdout.lines().find_map(|line| line.strip_prefix("undo: milepost ")).unwrap();

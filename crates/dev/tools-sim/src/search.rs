@@ -61,7 +61,9 @@ fn parse_bug(name: &str) -> Result<PlantedBug, String> {
         "loss" => Ok(PlantedBug::TimeNamesLoss),
         "repeat" => Ok(PlantedBug::LivePlanNotRebased),
         "claim" => Ok(PlantedBug::SkipBeginsEarly),
-        _ => Err(format!("SIM_BUG is {name:?}; choose loss, repeat or claim")),
+        "busy" => Ok(PlantedBug::CommitsInPauseIgnored),
+        "consent" => Ok(PlantedBug::ConsentAssumed),
+        _ => Err(format!("SIM_BUG is {name:?}; choose loss, repeat, claim, busy or consent")),
     }
 }
 

@@ -15,6 +15,8 @@ pub enum Cause {
     Unreachable,
     /// A limit of time, memory or size has cut the work short.
     Incomplete,
+    /// The target of a move follows from an offset that does not exist.
+    NoOrigin,
     /// Any other reason.
     Other,
 }
@@ -56,7 +58,7 @@ impl Reason {
     pub fn with_subject(self, what: &str) -> Self {
         match self.cause {
             Cause::Unreachable => Self { message: format!("{what}: {}", self.message), cause: self.cause },
-            Cause::Refused(_) | Cause::Incomplete | Cause::Other => self,
+            Cause::Refused(_) | Cause::Incomplete | Cause::NoOrigin | Cause::Other => self,
         }
     }
 
@@ -65,7 +67,7 @@ impl Reason {
     pub fn code(&self) -> Option<&'static str> {
         match self.cause {
             Cause::Refused(code) => Some(code),
-            Cause::Unreachable | Cause::Incomplete | Cause::Other => None,
+            Cause::Unreachable | Cause::Incomplete | Cause::NoOrigin | Cause::Other => None,
         }
     }
 

@@ -1,9 +1,9 @@
 //! The one table of the codes of remarks, with the effect of each on a change.
 //!
-//! A code needs consent if the change itself causes a loss that its arguments do not name, will be
-//! overwritten, or has a selection that looks mistaken. So does a keeper, and a rewind that may bring nothing
-//! back. A danger that the change does not create, anything else that could not be checked, and whatever
-//! arises after the write are notes.
+//! A code needs consent if the change itself causes a loss that its arguments do not name, does damage that
+//! no undo repairs, will be overwritten, or has a selection that looks mistaken. So does a keeper, and a
+//! rewind that may bring nothing back. A note states a fact, such as a danger that the change does not
+//! create, and asks nothing of anybody.
 
 use std::str::FromStr;
 
@@ -14,9 +14,8 @@ use serde::Serialize;
 pub enum Effect {
     /// The change goes on.
     Note,
-    /// The change goes on, unless `--strict` is given, because records, positions or state may be lost.
-    NoteOfLoss,
-    /// A person must confirm the plan, or a script must accept the code.
+    /// A person must confirm the plan, or a script must accept the code. A warning that comes only after
+    /// the write fails the result.
     Consent,
     /// The change is not made.
     Refusal,
@@ -53,6 +52,7 @@ macro_rules! codes {
 }
 
 codes! {
+    NoGroup, "no-group", Refusal, "The group of a reset does not exist.";
     Running, "running", Refusal, "A program reads.";
     Unknown, "unknown", Refusal, "A position, or whether a program reads, is not known.";
     BeyondEnd, "beyond-end", Refusal, "The target is beyond the end.";
@@ -65,12 +65,11 @@ codes! {
     NoTarget, "no-target", Refusal, "The target cannot be found in some partition.";
     NeedsBegin, "needs-begin", Refusal, "A partition with records would have no usable offset, and `--begin-at` is missing.";
     NotLive, "not-live", Refusal, "A live move cannot reach the consumer.";
-    MemberBusy, "member-busy", Refusal, "A member has not come back within `--wait-for-members`.";
+    MemberBusy, "member-busy", Refusal, "A member has not come back, or still commits, at the end of the wait for members.";
     Outdated, "outdated", Refusal, "Somebody may have moved the group since the plan.";
     CannotInitialise, "cannot-initialise", Refusal, "A group cannot get offsets in the new partitions.";
     BreaksStreams, "breaks-streams", Refusal, "A Kafka Streams application would not start with more partitions.";
     NotAccepted, "not-accepted", Refusal, "A warning needs consent, and `--accept` does not name its code.";
-    Strict, "strict", Refusal, "`--strict` has met a warning of a possible loss.";
 
     NewGroup, "new-group", Note, "The group does not exist.";
     MembersUnknown, "members-unknown", Note, "It is not known whether the group has members.";
@@ -82,32 +81,30 @@ codes! {
     BadRecord, "bad-record", Note, "The records include one that `group skip` has named.";
     OtherCommand, "other-command", Note, "Another command has taken over the group.";
     OutsideLog, "outside-log", Note, "The target is outside the log.";
+    NoUndo, "no-undo", Note, "The deleted group has no offsets that an undo could bring back.";
+    Expiring, "expiring", Note, "Retention has deleted records, or will delete records or offsets.";
+    NoOffset, "no-offset", Note, "A partition with records has no usable offset, as before the change or as its arguments demand.";
+    MembersGone, "members-gone", Note, "The group has no members any more.";
+    CorruptBatch, "corrupt-batch", Note, "A skip passes a whole corrupt batch.";
+    NamedSkip, "named-skip", Note, "The move passes unread records, as `N`, `+N` or `@now` demands.";
+    EndsReplay, "ends-replay", Note, "The move returns to an earlier offset, over records that the history does not show as skipped.";
+    NamedRepeat, "named-repeat", Note, "The event of `--event` is an undo, so its undo makes an earlier change again.";
 
-    StreamsState, "streams-state", NoteOfLoss, "The state of Kafka Streams does not move.";
-    NearSetting, "near-setting", NoteOfLoss, "A setting is nearly one for the connection.";
-    NoUndo, "no-undo", NoteOfLoss, "No undo brings back what is deleted.";
-    InexactCopy, "inexact-copy", NoteOfLoss, "The source of a copy has no offset in a partition, so the group keeps its own.";
-    HistoryGap, "history-gap", NoteOfLoss, "The history may lack the position of the target's time.";
-    UncertainEvent, "uncertain-event", NoteOfLoss, "An undo may take back another event than the one that has skipped records.";
-    Expiring, "expiring", NoteOfLoss, "Retention has deleted records, or may delete records or offsets.";
-    NoOffset, "no-offset", NoteOfLoss, "A partition has no usable offset, so `auto.offset.reset` applies.";
-    RecordsArrived, "records-arrived", NoteOfLoss, "Records have arrived in such a partition during a pause.";
-    MemberMissing, "member-missing", NoteOfLoss, "A member has not come back, and may still be working.";
-    LateCommit, "late-commit", NoteOfLoss, "A late commit may have overwritten a rewind.";
-    MembersGone, "members-gone", NoteOfLoss, "The group has no members any more.";
-    CorruptBatch, "corrupt-batch", NoteOfLoss, "A skip passes a whole corrupt batch.";
-    NamedSkip, "named-skip", NoteOfLoss, "The move passes unread records, as `N`, `+N` or `@now` demands.";
-    EndsReplay, "ends-replay", NoteOfLoss, "The move returns to an earlier offset, over records that the history does not show as skipped.";
-    NamedRepeat, "named-repeat", NoteOfLoss, "The event of `--event` is an undo, so its undo makes an earlier change again.";
-
+    NearSetting, "near-setting", Consent, "A setting is nearly one for the connection.";
+    StreamsState, "streams-state", Consent, "The state of a Kafka Streams application would no longer match its offsets.";
+    HistoryGap, "history-gap", Consent, "The history may lack the position of the target's time.";
+    UncertainEvent, "uncertain-event", Consent, "An undo may take back another event than the one that has skipped records.";
+    UnsafeStart, "unsafe-start", Consent, "The change leaves a partition with waiting records to `auto.offset.reset`, and its arguments do not name that.";
+    RecordsArrived, "records-arrived", Consent, "Records have arrived during a pause in a partition without a usable offset. This comes only after the write.";
+    LateCommit, "late-commit", Consent, "The only commit since a live rewind may come from work that began before it. This comes only after the write.";
     PositionElsewhere, "position-elsewhere", Consent, "The consumers keep their positions somewhere else, so the change does not reach them.";
     MayBeOverwritten, "may-be-overwritten", Consent, "A consumer without membership is committing, and overwrites the change.";
     ShellPattern, "shell-pattern", Consent, "A regular expression looks like a pattern of a shell, or matches a name only from within a word.";
     UnmatchedExclusion, "unmatched-exclusion", Consent, "An exclusion matches no group.";
     UncertainCopy, "uncertain-copy", Consent, "An offset from another topic, cluster or kind of connector, or for another slot, is not translated, or a search by time has not found its record. It may mean another record.";
     InFlightData, "in-flight-data", Consent, "A Flink state has records that the job has read but not processed, and a copy skips them.";
-    Retention, "retention", Consent, "The new retention or protection deletes unread records or offsets.";
-    Uninitialised, "uninitialised", Consent, "A reader of the topic cannot be started at the beginning of the new partitions.";
+    Retention, "retention", Consent, "The change may let retention delete unread records or offsets, or goes to a record or an offset that will soon expire.";
+    Uninitialised, "uninitialised", Consent, "A reader of the topic is not started at the beginning of the new partitions.";
     HiddenOffsets, "hidden-offsets", Consent, "A deletion also takes the offsets of topics that you may not describe, which no snapshot saves.";
     LaterChange, "later-change", Consent, "An undo also takes back a later change.";
     IncompleteEvent, "incomplete-event", Consent, "The history may have only a part of the event, so an undo may leave partitions out.";

@@ -32,7 +32,7 @@ impl fmt::Display for Error {
         match self {
             Self::Usage(message) | Self::Failed(message) | Self::Unreachable(message) => f.write_str(message),
             Self::Target(error) => error.fmt(f),
-            Self::Refused(refusal) => refusal.fmt(f),
+            Self::Refused(refusal) => write!(f, "{}: {refusal}", Self::UNCHANGED),
             Self::Stopped => f.write_str("the command was interrupted"),
         }
     }
@@ -41,6 +41,28 @@ impl fmt::Display for Error {
 impl std::error::Error for Error {}
 
 impl Error {
+    /// How the message of every refusal begins.
+    pub const UNCHANGED: &str = "nothing was changed";
+
+    /// Adds that the command has written nothing. Only the caller of its first step knows that.
+    #[must_use]
+    pub fn before_write(self) -> Self {
+        match self {
+            Self::Failed(why) => Self::Failed(format!("{}: {why}", Self::UNCHANGED)),
+            Self::Unreachable(why) => Self::Unreachable(format!("{}: {why}", Self::UNCHANGED)),
+            other => other,
+        }
+    }
+
+    /// Turns the refusal of a later step into a failure, because the earlier steps have been written.
+    #[must_use]
+    pub(crate) fn after_write(self) -> Self {
+        match self {
+            Self::Refused(refusal) => Self::Failed(refusal.to_string()),
+            other => other,
+        }
+    }
+
     /// Converts the error for a caller that collects several problems instead of failing.
     pub fn into_problem(self) -> Problem {
         match self {
@@ -78,7 +100,9 @@ impl From<Reason> for Error {
     fn from(reason: Reason) -> Self {
         match reason.cause {
             Cause::Unreachable => Self::Unreachable(reason.message),
-            Cause::Refused(_) | Cause::Incomplete | Cause::Other => Self::Failed(reason.message),
+            Cause::Refused(_) | Cause::Incomplete | Cause::NoOrigin | Cause::Other => {
+                Self::Failed(reason.message)
+            }
         }
     }
 }

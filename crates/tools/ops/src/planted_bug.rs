@@ -7,6 +7,10 @@ pub enum PlantedBug {
     TimeNamesLoss,
     /// A live move keeps the offsets of its plan, although the group has read on since.
     LivePlanNotRebased,
+    /// A live move goes on beside a member that still commits.
+    CommitsInPauseIgnored,
+    /// A script goes on after every warning.
+    ConsentAssumed,
     /// A finding of a skip also names the record before it.
     SkipBeginsEarly,
 }

@@ -22,6 +22,8 @@ pub struct Remark {
 /// What a person can do about a remark.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Remedy {
+    /// Nothing, because the remark is a note.
+    None,
     /// Move the group while it runs.
     Live,
     /// Leave the partitions alone that would move forward.
@@ -36,12 +38,14 @@ pub enum Remedy {
     Recreate,
     /// Say where the partitions without an offset begin.
     BeginAt,
-    /// Wait longer for members.
+    /// Create the group.
+    Create,
+    /// Find the records of a copy by their content.
+    ByRecord,
+    /// Wait longer for a member that still commits.
     WaitForMembers,
-    /// Say that the missing members are dead.
+    /// Wait longer for the missing members, or say that they are dead.
     AssumeDead,
-    /// Leave out the record that a skip has named.
-    WithoutBadRecord,
     /// Accept these codes, which commas separate.
     Accept(String),
     /// Name this event.
@@ -58,6 +62,7 @@ impl Remedy {
     /// Returns the name of the remedy in JSON.
     pub const fn kind(&self) -> &'static str {
         match self {
+            Self::None => "none",
             Self::Live => "live",
             Self::OnlyBack => "only-back",
             Self::SkipNonEmpty => "skip-non-empty",
@@ -67,7 +72,8 @@ impl Remedy {
             Self::BeginAt => "begin-at",
             Self::WaitForMembers => "wait-for-members",
             Self::AssumeDead => "assume-dead",
-            Self::WithoutBadRecord => "without-bad-record",
+            Self::Create => "create",
+            Self::ByRecord => "by-record",
             Self::Accept(_) => "accept",
             Self::Event(_) => "event",
             Self::Match(_) => "match",
@@ -93,8 +99,14 @@ impl Remark {
     /// The most warnings with one code that a change keeps.
     pub(crate) const ALIKE_MAX: usize = 1_000;
 
-    /// A remark with any remedy.
+    /// A note, which asks nothing of anybody.
+    pub fn note(code: Code, message: impl Into<String>) -> Self {
+        Self::new(code, message, Remedy::None)
+    }
+
+    /// A remark with any remedy. Only a note has none.
     pub fn new(code: Code, message: impl Into<String>, remedy: Remedy) -> Self {
+        debug_assert_eq!(code.effect() == Effect::Note, remedy == Remedy::None, "{code:?}");
         Self { code, message: message.into(), remedy }
     }
 
@@ -109,13 +121,7 @@ impl Remark {
         if names.is_empty() {
             return None;
         }
-        let message = "nothing was changed, because a warning needs consent";
-        Some(Self::new(Code::NotAccepted, message, Remedy::Accept(names.join(","))))
-    }
-
-    /// Whether records, positions or state may be lost, or stay unread. `--strict` does not accept that.
-    pub fn may_lose_records(&self) -> bool {
-        matches!(self.code.effect(), Effect::NoteOfLoss | Effect::Consent)
+        Some(Self::new(Code::NotAccepted, "a warning needs consent", Remedy::Accept(names.join(","))))
     }
 
     /// Whether a script must accept the remark's code.
@@ -123,7 +129,7 @@ impl Remark {
         self.code.effect() == Effect::Consent
     }
 
-    /// Prepares remarks for a person: it sorts them so that possible losses come last, and replaces many
+    /// Prepares remarks for a person: it sorts them so that notes come first, and replaces many
     /// remarks of one code by the first of them, with a count.
     pub fn fold(remarks: &[Self]) -> Vec<Self> {
         let mut sorted: Vec<&Self> = remarks.iter().collect();

@@ -25,7 +25,8 @@ pub trait Reporter: Send + Sync {
 
     /// Reports something that may go wrong. A plan keeps its warnings, and the caller shows them last.
     fn warn(&self, warning: Remark) {
-        self.note(&format!("WARNING: {warning}"));
+        let label = if warning.needs_consent() { "WARNING: " } else { "" };
+        self.note(&format!("{label}{warning}"));
     }
 
     /// Reports what a long step waits for. Unlike a note, a status is never held back.

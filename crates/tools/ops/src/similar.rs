@@ -20,8 +20,7 @@ pub(crate) fn no_group(session: &Session, cluster: &mut Cluster, group: &str) ->
     };
     let similar = if similar.is_empty() { String::new() } else { format!("; similar: {}", few(similar)) };
     Ok(Reason::other(format!(
-        "{}: the group does not exist{similar}. To create a group, use group create; \
-         if its offsets have expired or were deleted, use group undo",
+        "{}: the group does not exist{similar}; if its offsets have expired or were deleted, use group undo",
         shown_name(group)
     )))
 }

@@ -30,6 +30,18 @@ pub struct ChangeRequest {
     pub if_at: Option<String>,
     /// Where a running group begins in partitions without an offset.
     pub begin: Option<Begin>,
+    /// What a live change does about busy members, if not the usual wait.
+    pub members: Option<BusyMembers>,
+}
+
+/// What a live change does about members that have not come back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum BusyMembers {
+    /// It waits for as long as a batch may take.
+    Wait,
+    /// It goes on, because the person knows that they are dead.
+    Dead,
 }
 
 impl ChangeRequest {

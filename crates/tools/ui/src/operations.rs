@@ -51,6 +51,7 @@ pub(crate) struct Operation {
 pub(crate) struct Progress {
     pub(crate) operation: Operation,
     pub(crate) is_running: bool,
+    pub(crate) has_busy_member: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -66,6 +67,8 @@ struct Entry {
     id: String,
     operation: Operation,
     phase: Phase,
+    /// As in the [`Summary`] of its result.
+    has_busy_member: bool,
 }
 
 /// All operations of a page.
@@ -90,7 +93,7 @@ impl Operations {
             match read(files, &id) {
                 Ok(Some(operation)) => {
                     let operation = Operation { result: None, ..operation };
-                    entries.push(Entry { id, operation, phase: Phase::Stored });
+                    entries.push(Entry { id, operation, phase: Phase::Stored, has_busy_member: false });
                 }
                 Ok(None) => {}
                 Err(why) => operations.log_failure(&why),
@@ -113,13 +116,14 @@ impl Operations {
     pub(crate) fn find(&self, id: &str) -> Result<Option<Progress>, Problem> {
         let entries = lock(&self.entries);
         let Some(entry) = entries.iter().find(|entry| is_same_secret(&entry.id, id)) else { return Ok(None) };
+        let has_busy_member = entry.has_busy_member;
         if entry.phase != Phase::Stored {
             let is_running = entry.phase == Phase::Running;
-            return Ok(Some(Progress { operation: entry.operation.clone(), is_running }));
+            return Ok(Some(Progress { operation: entry.operation.clone(), is_running, has_busy_member }));
         }
 
         let stored = read(&self.files.clone()?, &entry.id).map_err(Problem::new)?;
-        Ok(stored.map(|operation| Progress { operation, is_running: false }))
+        Ok(stored.map(|operation| Progress { operation, is_running: false, has_busy_member }))
     }
 
     /// Returns the operation that is changing this reader now, with its id.
@@ -152,7 +156,12 @@ impl Operations {
         files.write(id, &operation).map_err(|why| {
             Problem::new(format!("nothing was changed, because no result can be kept: {why}"))
         })?;
-        entries.push_back(Entry { id: id.to_owned(), operation, phase: Phase::Running });
+        entries.push_back(Entry {
+            id: id.to_owned(),
+            operation,
+            phase: Phase::Running,
+            has_busy_member: false,
+        });
 
         while entries.len() > OPERATIONS_MAX
             && let Some(oldest) = entries.pop_front_if(|oldest| oldest.phase != Phase::Running)
@@ -177,6 +186,7 @@ impl Operations {
         let mut entries = lock(&self.entries);
         let Some(entry) = entries.iter_mut().find(|entry| entry.id == id) else { return };
         entry.operation.snapshot = snapshot;
+        entry.has_busy_member = result.has_busy_member;
         entry.operation.result = Some(result);
 
         if self.store(entry) {

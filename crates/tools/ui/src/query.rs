@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::change_request::{Begin, Delete};
+use crate::change_request::{Begin, BusyMembers, Delete};
 use crate::model::{Key, Period};
 use crate::{ChangeRequest, RecordPart};
 
@@ -60,6 +60,7 @@ pub(crate) struct Query {
     pub(crate) only_back: Option<bool>,
     pub(crate) if_at: Option<String>,
     pub(crate) begin: Option<Begin>,
+    pub(crate) members: Option<BusyMembers>,
 }
 
 /// A part of the list.
@@ -195,6 +196,7 @@ impl Query {
             only_back,
             if_at,
             begin,
+            members,
         } = request;
         Self {
             to: target,
@@ -209,6 +211,7 @@ impl Query {
             only_back: only_back.then_some(true),
             if_at,
             begin,
+            members,
             ..Self::for_reader(key)
         }
     }
@@ -232,6 +235,7 @@ impl Query {
             only_back: self.only_back == Some(true),
             if_at: self.if_at.clone(),
             begin: self.begin,
+            members: self.members,
         }
     }
 

@@ -2,11 +2,12 @@
 //!
 //! The file of an operation holds a [`Summary`], so its fields are a stored format.
 
-use milepost_ops::Remark;
-use milepost_ops::change::{Document, partition_result};
+use milepost_ops::change::Document;
 use milepost_ops::documents::offset_change::{self, Group, Partition, Written};
 use milepost_ops::documents::positions::changes::{ReadBack, Step};
 use milepost_ops::documents::positions::{Measure, Position};
+use milepost_ops::documents::result_words::partition_result;
+use milepost_ops::{Remark, Remedy};
 use serde::{Deserialize, Serialize};
 
 use crate::Change;
@@ -20,6 +21,9 @@ pub(crate) struct Summary {
     /// Whether a lane outside Kafka may have moved.
     #[serde(default)]
     may_have_moved: bool,
+    /// Whether the change was refused, because a member was busy. That is soon outdated, so no file has it.
+    #[serde(skip)]
+    pub(crate) has_busy_member: bool,
     /// The worst reason for which the new positions may not hold.
     pub(crate) doubt: Option<Doubt>,
     /// For the deletion of a Kafka group: how many offsets go with it.
@@ -147,7 +151,7 @@ pub(crate) struct Warning {
 
 impl From<&Remark> for Warning {
     fn from(warning: &Remark) -> Self {
-        Self { text: warning.to_string(), may_lose_records: warning.may_lose_records() }
+        Self { text: warning.to_string(), may_lose_records: warning.needs_consent() }
     }
 }
 
@@ -164,6 +168,10 @@ impl Summary {
         let mut summary = Self {
             error: change.error.clone(),
             is_outdated: change.is_outdated,
+            has_busy_member: change
+                .remedies
+                .iter()
+                .any(|remedy| matches!(remedy, Remedy::AssumeDead | Remedy::WaitForMembers)),
             forecast: change.forecast.clone(),
             notes: change.notes[..note_count].to_vec(),
             warnings: change.warnings.iter().map(Warning::from).collect(),

@@ -4,12 +4,14 @@ use clap::Args;
 use milepost_kafka_admin::{TopicFilter, few, shown_name};
 use milepost_model::words::format_ms;
 use milepost_ops::change::{
-    self, Approval, Begin, Document, Notice, Options, Outcome, PlanDocument, Prepared, Request,
+    self, Approval, Begin, Document, Live, MissingMembers, Notice, Options, Outcome, PlanDocument, Prepared,
+    Request,
 };
 use milepost_ops::log::{Origin, State};
-use milepost_ops::{Code, Error, Remark, Session};
+use milepost_ops::{Code, Error, Remark, Remedy, Session};
 
 use super::readers::MoveFlags;
+use super::refusal::Attempt;
 use super::{partitions_view, plan_view};
 use crate::cluster_flags::{ClusterFlags, RecordedFlags, SAFETY_HEADING as HEADING, StoreFlags};
 use crate::consent::AcceptFlags;
@@ -19,6 +21,7 @@ use crate::other_tools;
 use crate::report::{IfEmpty, ReportFlags};
 use crate::table::{Headings, Surface};
 use crate::terminal::say_warnings;
+use crate::typed::TypedCommand;
 use crate::visible::visible;
 use crate::{confirm, output, terminal};
 
@@ -33,9 +36,6 @@ pub(crate) struct ChangeFlags {
     pub(crate) dry_run: bool,
     #[command(flatten)]
     pub(crate) accept: AcceptFlags,
-    /// Refuse a plan, and fail a result, that warns of a possible loss
-    #[arg(long, help_heading = HEADING, hide_short_help = true)]
-    pub(crate) strict: bool,
     /// Why you make the change; `milepost group operations` shows it
     #[arg(long, value_name = "TEXT", value_parser = parse_reason, help_heading = HEADING, hide_short_help = true)]
     pub(crate) reason: Option<String>,
@@ -68,6 +68,11 @@ impl ChangeFlags {
         Ok(session)
     }
 
+    /// How long a live change waits for busy members by default. A person can end the wait.
+    pub(super) fn missing_members(&self) -> MissingMembers {
+        if self.yes { MissingMembers::default() } else { MissingMembers::WaitFor(MissingMembers::LONG_WAIT) }
+    }
+
     /// Plans the change, shows the plan, asks for confirmation, applies the change and prints the result.
     ///
     /// These flags replace the corresponding fields of `options`.
@@ -83,7 +88,6 @@ impl ChangeFlags {
             is_unattended: self.yes,
             accepted: self.accept.accept.clone(),
             is_like_kafka: other_tools::is_kafkas_tool(),
-            is_strict: self.strict,
             ..options
         };
         loop {
@@ -139,10 +143,10 @@ impl ChangeFlags {
         say_warnings(prepared.warnings());
 
         // A dry run has the same exit code as the change.
-        if self.dry_run {
-            return Failure::report_all(prepared.errors()).map(|()| None);
-        }
         if !refusals.is_empty() {
+            return Err(Attempt::new(session, request, options).refuse_plan(&prepared));
+        }
+        if self.dry_run {
             return Failure::report_all(prepared.errors()).map(|()| None);
         }
         if needs_confirmation && !self.yes {
@@ -157,6 +161,9 @@ impl ChangeFlags {
         let outcome =
             match prepared.apply(approval, &mut |notice| self.tell_before_write(&notice, &document.change)) {
                 Err(Error::Refused(refusal)) if refusal.code == Code::Outdated => return Ok(Some(refusal)),
+                Err(Error::Refused(refusal)) => {
+                    return Err(Attempt::new(session, request, options).refuse(&refusal));
+                }
                 result => result?,
             };
 
@@ -164,7 +171,9 @@ impl ChangeFlags {
         // printed.
         let printed = if is_noop { Ok(()) } else { plan_view::show_outcome(&self.report, &outcome) };
         self.tell_after_write(&outcome);
-        Failure::report_all(outcome.report.errors)?;
+        let is_unsettled = outcome.report.is_unsettled;
+        Failure::report_all(outcome.report.errors)
+            .map_err(|failure| if is_unsettled { failure.unsettled() } else { failure })?;
         printed.map(|()| None)
     }
 
@@ -201,12 +210,12 @@ impl ChangeFlags {
         self.report.is_for_people() && !has_several_steps
     }
 
-    fn tell_after_write(&self, Outcome { report, document, state }: &Outcome) {
+    fn tell_after_write(&self, Outcome { report, document, state, .. }: &Outcome) {
         if let Some(undo) = &report.undo
             && *state != State::Unchanged
             && self.prints_undo_last(&document.change)
         {
-            self.tell(&format!("undo: {}", Notice::for_people(undo)));
+            self.tell(&format!("undo: {undo}"));
         }
         if let Some(resend) = &report.resend {
             self.tell(&format!("to send the other skipped records to a TOPIC: {resend}"));
@@ -220,16 +229,23 @@ impl ChangeFlags {
 
     /// Plans the request. A person at a terminal is asked for the choices that the plan needs.
     fn plan(&self, session: &Session, request: &Request, options: &mut Options) -> Result<Prepared, Failure> {
-        let mut prepared = change::plan(session, request.clone(), options)?;
+        let mut prepared = plan_or_refuse(session, request, options)?;
         let can_ask = !self.yes && !self.dry_run && host::is_terminal(&std::io::stdin());
         if !can_ask {
             return Ok(prepared);
         }
 
+        // The plan and its question then say that the consumers are interrupted.
+        let needs_live = prepared.refusals().iter().any(|refusal| refusal.remedy == Remedy::Live);
+        if needs_live && TypedCommand::new().is_some_and(|typed| typed.with(&["--live"]).is_valid()) {
+            options.live = Some(Live::new(None, self.missing_members()));
+            prepared = plan_or_refuse(session, request, options)?;
+        }
+
         let refusals = prepared.refusals();
         if !refusals.is_empty() && refusals.iter().all(|refusal| refusal.code == Code::NeedsBegin) {
             options.begin = Some(ask_where_to_begin(session, &refusals)?);
-            return Ok(change::plan(session, request.clone(), options)?);
+            return plan_or_refuse(session, request, options);
         }
 
         // An undo takes back the last event by default, but the group may have an open skip in another.
@@ -241,7 +257,7 @@ impl ChangeFlags {
         let question = format!("Plan the undo of {event} instead?");
         match confirm::ask(&question, "nothing was changed", &session.stop) {
             Ok(()) => {
-                Ok(change::plan(session, Request::Undo { name: name.clone(), event: Some(event) }, options)?)
+                plan_or_refuse(session, &Request::Undo { name: name.clone(), event: Some(event) }, options)
             }
             // Ctrl-C ends the command, whereas "no" keeps the first plan.
             Err(failure) if session.stop.is_set() => Err(failure),
@@ -285,8 +301,16 @@ impl ChangeFlags {
     }
 }
 
+fn plan_or_refuse(session: &Session, request: &Request, options: &Options) -> Result<Prepared, Failure> {
+    change::plan(session, request.clone(), options).map_err(|error| match error {
+        Error::Refused(refusal) => Attempt::new(session, request, options).refuse(&refusal),
+        Error::Failed(_) => error.before_write().into(),
+        other => other.into(),
+    })
+}
+
 const fn is_about_rows(code: Code) -> bool {
-    matches!(code, Code::Strict | Code::NotAccepted | Code::NeedsBegin | Code::NoTarget)
+    matches!(code, Code::NotAccepted | Code::NeedsBegin | Code::NoTarget)
 }
 
 fn ask_where_to_begin(session: &Session, refusals: &[Remark]) -> Result<Begin, Failure> {
@@ -314,6 +338,9 @@ fn ask_for_confirmation(session: &Session, prepared: &Prepared, plan: &PlanDocum
     let question = match (document, &subjects[..]) {
         (Document::Offsets(_), _) if prepared.deletes_offsets() => {
             format!("Delete these committed offsets of {names} on {cluster}{skipping}?")
+        }
+        (Document::Offsets(_), _) if prepared.interrupts() => {
+            format!("Change the committed offsets of {names} while its consumers run{skipping}?")
         }
         (Document::Offsets(_), _) => format!("Change the committed offsets of {names}{skipping}?"),
         (Document::Moves(plan), _) if plan.readers.iter().any(|reader| reader.keeper.is_some()) => {

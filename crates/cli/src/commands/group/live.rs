@@ -12,22 +12,19 @@ use super::readers::MoveFlags;
 use crate::cluster_flags::{ClusterFlags, SAFETY_HEADING, parse_wait};
 use crate::failure::Failure;
 
-/// How long a command at a terminal waits for members: Kafka's default for `max.poll.interval.ms`.
-const MEMBERS_TIMEOUT: Duration = Duration::from_secs(300);
-
 /// The flags of the commands that remove the members of a group for a while.
 #[derive(Debug, Args)]
 pub(crate) struct InterruptionFlags {
     /// Wait this long for busy members, then leave without a change
     ///
     /// Before milepost changes the offsets of a running group, it removes the consumers from the group. It
-    /// then waits until they rejoin, which shows that they have stopped processing their old records.
+    /// then waits until they have rejoined and no longer commit, which shows that they have stopped
+    /// processing their old records.
     ///
-    /// By default, milepost waits 5 minutes for the consumers to rejoin, and then gives up. With --yes, the
-    /// default is to wait 12 seconds, and then to make the change anyway, with a warning.
+    /// By default, milepost waits for 5 minutes, or with --yes for 30 seconds.
     #[arg(long, value_name = "DURATION", value_parser = duration, help_heading = SAFETY_HEADING, hide_short_help = true)]
     wait_for_members: Option<Duration>,
-    /// Go on after 12s, because missing members are dead
+    /// Go on after 15s, because missing members are dead
     #[arg(long, conflicts_with = "wait_for_members", help_heading = SAFETY_HEADING, hide_short_help = true)]
     assume_dead: bool,
     #[command(flatten)]
@@ -67,10 +64,8 @@ impl InterruptionFlags {
             MissingMembers::WaitFor(limit)
         } else if self.assume_dead {
             MissingMembers::AreDead
-        } else if change.yes {
-            MissingMembers::Warn
         } else {
-            MissingMembers::WaitFor(MEMBERS_TIMEOUT)
+            change.missing_members()
         };
         Live::new(watch, missing_members)
     }

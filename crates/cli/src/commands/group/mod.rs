@@ -23,6 +23,7 @@ mod plan_view;
 mod protect;
 mod readers;
 mod reading;
+mod refusal;
 mod remove_members;
 mod replay;
 mod reset;
@@ -65,7 +66,7 @@ pub(crate) enum Group {
     State(state::State),
     /// Watch lag, throughput and catch-up time live
     Watch(watch::Watch),
-    /// Wait until a group has caught up
+    /// Wait until groups have caught up, or have no members
     Wait(wait::Wait),
     /// Show the records around a committed offset
     Peek(peek::Peek),

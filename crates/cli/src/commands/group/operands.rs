@@ -15,7 +15,7 @@ pub(super) fn resolve(command: &mut Group) -> Result<(), Failure> {
         Group::Watch(flags) => flags.cluster.resolve_groups(&mut flags.selection.names),
         Group::Export(flags) => flags.cluster.resolve_groups(&mut flags.selection.names),
         Group::Peek(flags) => flags.cluster.resolve_group(&mut flags.group),
-        Group::Wait(flags) => flags.cluster.resolve_group(&mut flags.group),
+        Group::Wait(flags) => flags.cluster.resolve_groups(&mut flags.groups),
         Group::Forecast(flags) => flags.cluster.resolve_group(&mut flags.group),
         Group::Acknowledge(flags) => flags.cluster.resolve_group(&mut flags.group),
         Group::History(flags) => flags.cluster.resolve_groups(flags.group.as_mut_slice()),

@@ -3,10 +3,11 @@
 use milepost_doctor::size;
 use milepost_kafka_admin::{counted, shown_name};
 use milepost_model::words::format_ms;
-use milepost_ops::change::{self, Document, Outcome, PlanDocument, Prepared};
+use milepost_ops::change::{Document, Outcome, PlanDocument, Prepared};
 use milepost_ops::documents::group_protect::Protection;
 use milepost_ops::documents::member_change::Member;
 use milepost_ops::documents::plan::ClusterName;
+use milepost_ops::documents::result_words::{partition_result, result_line};
 use milepost_ops::log::State;
 
 use super::partition_row::PartitionRow;
@@ -309,7 +310,7 @@ pub(super) fn show_outcome(report: &ReportFlags, outcome: &Outcome) -> Result<()
             if !is_short(report) {
                 return output::print(&results(change));
             }
-            let Some(line) = change::result_line(change) else { return Ok(()) };
+            let Some(line) = result_line(change) else { return Ok(()) };
             output::print(&format!("{}\n", visible(&line)))
         }
         Document::Moves(moves) if report.is_for_people() && is_done => output::print(&moves_result(moves)),
@@ -348,7 +349,7 @@ fn results(change: &OffsetChange) -> String {
         let mut partitions: Vec<&Partition> = group.partitions.iter().collect();
         partitions.sort_by_key(|partition| (&partition.topic, partition.partition));
         for partition in partitions {
-            let Some(mut result) = change::partition_result(group, partition) else { continue };
+            let Some(mut result) = partition_result(group, partition) else { continue };
             if partition.result == Some(Written::Ok) {
                 let offset = partition
                     .offsets

@@ -145,7 +145,9 @@ pub(super) fn totals(plan: &OffsetChange, warnings: &[Remark]) -> String {
     let ways = || PartitionRow::all(plan).filter_map(|row| row.partition.way);
     let first_ms = ways().filter_map(|way| way.from_time_ms).min();
     let last_ms = ways().filter_map(|way| way.to_time_ms).max();
-    if let (Some(first_ms), Some(last_ms)) = (first_ms, last_ms) {
+    if let (Some(first_ms), Some(last_ms)) = (first_ms, last_ms)
+        && first_ms != last_ms
+    {
         text += &format!(
             "\nthese records are from {} to {}",
             write_time(Timestamp(first_ms)),

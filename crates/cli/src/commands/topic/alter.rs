@@ -59,7 +59,7 @@ struct InitOffsetsFlags {
     #[arg(long, hide_short_help = true)]
     init_offsets: bool,
     /// Only add the partitions; groups may skip their first records
-    #[arg(long, conflicts_with_all = ["init_offsets", "live", "exclude_group", "strict", "reason", "begin_at", "accept"])]
+    #[arg(long, conflicts_with_all = ["init_offsets", "live", "exclude_group", "reason", "begin_at", "accept"])]
     no_init_offsets: bool,
     /// Interrupt running groups for a few seconds to set their offsets
     #[arg(long)]
@@ -69,9 +69,6 @@ struct InitOffsetsFlags {
     exclude_group: Vec<String>,
     #[command(flatten)]
     accept: AcceptFlags,
-    /// Refuse a plan, and fail a result, that warns of a possible loss
-    #[arg(long, help_heading = SAFETY_HEADING, hide_short_help = true)]
-    strict: bool,
     /// Why you make the change; `milepost group operations` shows it
     #[arg(long, value_name = "TEXT", value_parser = parse_reason, help_heading = SAFETY_HEADING, hide_short_help = true)]
     reason: Option<String>,
@@ -126,7 +123,6 @@ fn run_with_offsets(alter: &Alter) -> Result<(), Failure> {
         yes: alter.yes,
         dry_run: alter.dry_run,
         accept: flags.accept.clone(),
-        strict: flags.strict,
         reason: flags.reason.clone(),
         no_snapshot: false,
         store: flags.store.clone(),

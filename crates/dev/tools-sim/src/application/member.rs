@@ -25,6 +25,8 @@ const REPEAT_INTERVAL_MS: i64 = MINUTE;
 const GIVE_UP_MS: i64 = MINUTE / 2;
 /// How long a member that purges leaves its offsets pending, so that polls fall into that time.
 const PENDING_MS: i64 = 20 * SECOND;
+/// How long a record of an old batch takes.
+const OLD_RECORD_MS: i64 = 2 * SECOND;
 
 /// Offsets that wait for the end of their transaction.
 struct Pending {
@@ -57,6 +59,8 @@ pub(super) struct Member {
     membership: Membership,
     connection: Connection,
     cursors: Vec<Cursor>,
+    /// The fetched records of partitions that the member has lost, and still works on.
+    old_batches: Vec<Cursor>,
     pending: Option<Pending>,
     start_ms: i64,
     next_poll_ms: i64,
@@ -71,6 +75,7 @@ impl Member {
             membership: Membership::new(Connection::open(broker, group), group, number),
             connection: Connection::open(broker, group),
             cursors: Vec::new(),
+            old_batches: Vec::new(),
             pending: None,
             start_ms,
             next_poll_ms: start_ms,
@@ -88,6 +93,9 @@ impl Member {
 
     pub(super) fn step(&mut self, behaviour: &Behaviour, topic: &mut Topic, now_ms: i64) {
         self.note_stay(topic, now_ms + SECOND);
+        if now_ms / SECOND % (OLD_RECORD_MS / SECOND) == 0 {
+            self.work_on_old_batch(behaviour, topic, now_ms);
+        }
         if now_ms < self.start_ms || (now_ms < self.next_poll_ms && self.membership.is_stable()) {
             return;
         }
@@ -98,6 +106,9 @@ impl Member {
             return;
         }
         self.next_poll_ms = now_ms + POLL_INTERVAL_MS;
+        if !self.old_batches.is_empty() {
+            return;
+        }
 
         self.fetch(behaviour, topic);
         self.progress =
@@ -114,6 +125,25 @@ impl Member {
         if self.pending.as_ref().is_none_or(|pending| now_ms >= pending.end_ms) {
             self.end_transaction(topic);
             self.commit(behaviour, topic, |cursor| cursor.is_commit_due(behaviour, now_ms));
+        }
+    }
+
+    /// Processes one record of an old batch, and commits it, although the member has lost its partition.
+    fn work_on_old_batch(&mut self, behaviour: &Behaviour, topic: &mut Topic, now_ms: i64) {
+        self.old_batches.retain(|batch| !batch.fetched.is_empty());
+        let Some(batch) = self.old_batches.first_mut() else { return };
+        batch.process(behaviour, &mut topic.ledger, 1, now_ms);
+        let records = std::mem::take(&mut batch.uncommitted);
+        // The next owner may have fetched its offset already.
+        for index in &records {
+            topic.ledger.records[*index].abandoned += 1;
+        }
+
+        let position = [(batch.partition, batch.position)];
+        if self.membership.is_stable()
+            && commits::commit(&mut self.connection, &self.membership, topic.name(), &position)
+        {
+            self.finish(topic, &records);
         }
     }
 
@@ -144,9 +174,12 @@ impl Member {
         }
 
         let assigned = &self.membership.assigned;
-        for revoked in self.cursors.extract_if(.., |cursor| !assigned.contains(&cursor.partition)) {
-            for index in revoked.uncommitted {
+        for mut revoked in self.cursors.extract_if(.., |cursor| !assigned.contains(&cursor.partition)) {
+            for index in revoked.uncommitted.drain(..) {
                 topic.ledger.records[index].abandoned += 1;
+            }
+            if behaviour.finishes_old_batch && !revoked.fetched.is_empty() {
+                self.old_batches.push(revoked);
             }
         }
     }

@@ -70,6 +70,9 @@ pub(crate) struct Behaviour {
     /// It commits in transactions, and deletes the records before an offset that is still pending there, as
     /// Kafka Streams does in a repartition topic.
     pub(crate) purges: bool,
+    /// As aiokafka, a removed member joins again in the background. It still finishes the records that it has
+    /// fetched, and commits each.
+    pub(crate) finishes_old_batch: bool,
     /// The partitions whose handler does not return.
     pub(crate) hung: Vec<i32>,
     /// The partition that the classic assignor leaves out.
@@ -115,6 +118,7 @@ impl Behaviour {
             records_per_minute: pick(rng, &[24.0, 60.0, 600.0]),
             delay_ms: 0,
             purges: false,
+            finishes_old_batch: false,
             hung: Vec::new(),
             unassigned: None,
             metadata_refresh_ms: 0,

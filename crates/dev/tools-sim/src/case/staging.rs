@@ -112,6 +112,11 @@ impl Case {
         };
         self.trouble(dangers, "the operator changes the wrong group");
         let risk = if command.contains("delete") { Risk::MayWarn } else { Risk::Harmless };
+        self.move_by_mistake(command, risk).await;
+    }
+
+    /// Runs a command whose result nobody wants, and notes the mishap.
+    pub(crate) async fn move_by_mistake(&mut self, command: &str, risk: Risk) {
         let lost_before = mishap::skipped_by_commands(&self.places(), &self.changes);
         let Some(result) = self.move_group(command, risk).await else { return };
 

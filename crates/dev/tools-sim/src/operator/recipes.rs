@@ -106,16 +106,13 @@ impl Case {
         }
     }
 
-    /// Reads the plan of a dangerous command, which must warn of a loss. Returns the warning's remedy.
-    pub(crate) async fn expect_warning(&mut self, command: &str, code: &str) -> Option<Fix> {
+    /// Reads the plan of a dangerous command, which must have a warning or a note with this code.
+    pub(crate) async fn expect_warning(&mut self, command: &str, code: &str) {
         let line = self.fill_in(&format!("milepost {command}"));
         let plan = self.dry_run(&line).await.expect("the command has a plan");
-        let mut warnings = list(&plan.document["warnings"]).iter();
-        let Some(warning) = warnings.find(|warning| warning["code"] == code && is_about_loss(warning)) else {
+        if !plan.has_warning(code) {
             self.fail(Symptom::MissingWarning, &format!("{}: {code}", plan.name()), line);
-            return None;
-        };
-        Fix::parse(code, text(&warning["remedy_value"]))
+        }
     }
 
     /// Exports these groups, and returns the command that imports them.

@@ -132,6 +132,8 @@ impl Ran {
         let has_reason = match self.name() {
             // These two refusals come before any plan, so they have no JSON.
             "produce" => self.errors.contains("compact"),
+            // This one comes during the pause.
+            _ if self.errors.contains("still commits after") => true,
             "undo" if self.errors.contains("--event ") => true,
             _ => plan.into_iter().chain([self]).any(|ran| !list(&ran.document["refusals"]).is_empty()),
         };
@@ -407,7 +409,7 @@ impl Case {
             self.note(format!("  {}:{} from {old} to {new}", row.topic, row.partition));
         }
         for warning in list(&ran.document["warnings"]) {
-            let label = if is_about_loss(warning) { "WARNING" } else { "warning" };
+            let label = if warning["needs_consent"] == true { "WARNING" } else { "note" };
             self.note(format!("  {label} {}: {}", text(&warning["code"]), text(&warning["message"])));
         }
         for finding in list(&ran.document["findings"]) {

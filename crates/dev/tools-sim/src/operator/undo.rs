@@ -95,7 +95,9 @@ impl Case {
         if warnings.any(|warning| warning["code"] == "ends-replay" && self.plan(&plan).justifies(warning)) {
             return false;
         }
-        let is_done = self.confirm(line, Some(plan), Risk::Harmless).await.is_some();
+        // The operator has checked that the plan takes back the mishap.
+        let consent = if plan.has_warning("uncertain-event") { " --accept uncertain-event" } else { "" };
+        let is_done = self.confirm(&format!("{line}{consent}"), Some(plan), Risk::Harmless).await.is_some();
         self.changes[mishap.change].is_undone = is_done;
         is_done
     }

@@ -84,7 +84,9 @@ fn moves(document: &Value, group: &str, is_wanted: fn(&Value) -> bool) -> Vec<Mo
 }
 
 pub(crate) fn is_about_loss(warning: &Value) -> bool {
-    warning["may_lose_records"] == true
+    let is_note_of_records =
+        matches!(text(&warning["code"]), "no-offset" | "expiring" | "named-skip" | "ends-replay");
+    is_note_of_records || warning["needs_consent"] == true
 }
 
 impl Move {
@@ -106,12 +108,10 @@ impl Change {
         matches!(self.subject.as_str(), "expiry" | "foreign deletion" | "delete" | "delete-offsets")
     }
 
-    /// Whether a warning says that `auto.offset.reset` may decide in this partition.
+    /// Whether a note says that `auto.offset.reset` may decide in this partition.
     pub(super) fn warns_of_fallback(&self, topic: &str, partition: i32) -> bool {
         self.warnings.iter().any(|warning| {
-            let is_about_offset =
-                matches!(text(&warning["code"]), "no-offset" | "expiring" | "records-arrived");
-            is_about_offset && is_about_loss(warning) && names(warning, topic, partition)
+            matches!(text(&warning["code"]), "no-offset" | "expiring") && names(warning, topic, partition)
         })
     }
 }

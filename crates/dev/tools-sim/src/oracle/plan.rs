@@ -110,7 +110,7 @@ impl Plan<'_> {
                 "from-beyond-end" => {
                     place.usable(old).is_none() && new.is_some_and(|new| new > place.log.start)
                 }
-                "no-offset" | "records-arrived" => {
+                "no-offset" | "unsafe-start" | "records-arrived" => {
                     place.usable(new).is_none() && names(warning, &place.ledger.topic, place.partition)
                 }
                 "repeats-records" => old.zip(new).is_some_and(|(old, new)| new < old),
@@ -166,7 +166,10 @@ impl Plan<'_> {
             if old.max(new) > place.log.end || place.ledger.has_short_retention {
                 continue;
             }
-            let ahead = new.max(place.log.start) - old.max(place.log.start);
+            // The row of a window counts only up to its end.
+            let from = row["until_offset"].as_i64().map_or(old, |until| until.min(old));
+            let named_count = row["skipped_offsets"].as_array().map(|offsets| offsets.len() as i64);
+            let ahead = named_count.unwrap_or(new.max(place.log.start) - from.max(place.log.start));
             let records = row["records"].as_i64().unwrap_or(0);
             let claimed = if row["change"] == "skips" { records } else { -records };
             if claimed != ahead {
@@ -277,7 +280,7 @@ fn is_about(warning: &Value, place: &Place<'_>, rows: &[Move]) -> bool {
     let fits = if is_skip(warning) {
         has_offset && (is_named || names_others)
     } else {
-        warning["code"] == "no-offset" && !has_offset && is_named
+        matches!(text(&warning["code"]), "no-offset" | "unsafe-start") && !has_offset && is_named
     };
     fits && is_about_loss(warning)
 }

@@ -113,22 +113,12 @@ impl<'a> Fate<'a> {
                 && fallback.offset > self.record.offset
                 && fallback.time_ms >= owed_since_ms
         });
-        if let Some(change) = fallback.and_then(|fallback| self.expiring_move(fallback)) {
-            return (Symptom::FallbackAfterExpiringNote, &change.subject);
-        }
         match fallback {
             Some(fallback) if !self.changes.iter().any(is_undone_cause) => {
                 self.blame_last_change(Symptom::Missed, fallback.time_ms)
             }
             _ => (Symptom::Missed, self.commands().next_back().map_or(NO_COMMAND, |change| &change.subject)),
         }
-    }
-
-    /// The last move before this fallback, if its plan has noted that the new offset will not last.
-    fn expiring_move(&self, fallback: &Fallback) -> Option<&'a Change> {
-        let last = self.commands().rfind(|change| change.begin_ms <= fallback.time_ms)?;
-        let has_moved = self.row(last).is_some_and(|row| row.new.is_some() && row.new != row.old);
-        (has_moved && last.has_warning("expiring")).then_some(last)
     }
 
     /// No row explains the symptom, so the last change before this time has left the group without a place.
@@ -174,15 +164,6 @@ impl<'a> Fate<'a> {
 
     fn repeat(&self) -> Option<(Symptom, &'a str)> {
         let first_surplus = self.surplus().first()?;
-        let fallback = self.ledger.fallbacks.iter().rfind(|fallback| {
-            fallback.partition == self.record.partition
-                && fallback.offset <= self.record.offset
-                && self.record.was_processed_before(fallback.time_ms)
-                && fallback.time_ms <= first_surplus.time_ms
-        });
-        if let Some(change) = fallback.and_then(|fallback| self.expiring_move(fallback)) {
-            return Some((Symptom::FallbackAfterExpiringNote, &change.subject));
-        }
         Some(self.blame_last_change(Symptom::Repeated, first_surplus.time_ms))
     }
 

@@ -16,9 +16,6 @@ pub(crate) enum Symptom {
     /// The records contradict a count, a finding or a trace.
     FalseClaim,
 
-    /// Retention or an expiry has taken the new offset of a move, whose plan had only a note of that.
-    FallbackAfterExpiringNote,
-
     /// A warning has come, although nobody had to act.
     FalseAlarm,
     /// An alert explains itself with a rate of reads or writes that is far off.
@@ -58,8 +55,6 @@ pub(crate) enum Symptom {
 
 /// The percentage of stories that may have each symptom. A symptom without a line here is harm.
 pub(crate) const CEILINGS: &[(Symptom, f64)] = &[
-    // This one is harm by the records, but the book describes it as what the commands do today.
-    (Symptom::FallbackAfterExpiringNote, 1.0),
     (Symptom::FalseAlarm, 2.0),
     (Symptom::PoorEstimate, 2.0),
     (Symptom::LateAlert, 1.0),

@@ -3,7 +3,7 @@
 use std::pin::Pin;
 
 use super::profile::{Need, Profile};
-use super::{causes, expiry, growth, healthy, moves, quiet, waiting};
+use super::{causes, commands, expiry, growth, healthy, moves, quiet, waiting};
 use crate::case::Case;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -91,6 +91,10 @@ pub(crate) const ACTIONS: &[Action] = actions! {
     Incident moves::restore_backup          2 10 LongRetention;
     Incident moves::recreate_topic          3 10 LongRetention;
     Incident moves::delete_unread_records   4 15 LongRetention Deletable;
+    Incident commands::replay_window        4 10 LongRetention Members Deletable;
+    Incident commands::late_commits         4 10 LongRetention Members Deletable;
+    Incident commands::skip_several         3 10 LongRetention Members;
+    Incident commands::undelete             2  8 LongRetention;
     Incident expiry::near_expiry            3 50 LongRetention Unkept;
     Incident expiry::old_commit             2 50 LongRetention Members;
     Incident expiry::keep                   4 50;
@@ -105,6 +109,7 @@ pub(crate) const ACTIONS: &[Action] = actions! {
     Mishap   moves::foreign_deletion        7  8 LongRetention;
     Mishap   moves::own_reset              14  5 LongRetention;
     Mishap   moves::own_deletion            4  5 LongRetention;
+    Mishap   commands::move_from_elsewhere  8  8 LongRetention;
     Response Case::undo                    60  0;
     Response Case::undo_after_an_hour       5 60;
     Response Case::follow_all_advice       25  0;

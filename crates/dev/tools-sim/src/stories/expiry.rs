@@ -79,7 +79,7 @@ pub(super) async fn keep(case: &mut Case) {
             case.catch_up().await;
             case.wait_until(DAY, |case| case.log_starts()[0] > 0).await;
             case.stop();
-            case.expect_warning("group reset GROUP earliest --topic TOPIC", "expiring").await;
+            case.expect_warning("group reset GROUP earliest --topic TOPIC", "retention").await;
         }
         return;
     }

@@ -207,5 +207,8 @@ pub(super) async fn rename(case: &mut Case) {
     case.judge_alerts();
     let old_name = case.app.group.clone();
     case.app.group.insert_str(0, "new-");
-    case.recipe(&format!("group copy {old_name} GROUP"), Risk::Harmless).await;
+    let copy = format!("group copy {old_name} GROUP");
+    let create = format!("group create GROUP group:{old_name}");
+    let command = if case.rng.u8(..3) == 0 && case.app.has_membership() { create } else { copy };
+    case.recipe(&command, Risk::Harmless).await;
 }

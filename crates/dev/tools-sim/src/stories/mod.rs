@@ -5,6 +5,7 @@
 
 mod actions;
 mod causes;
+mod commands;
 mod expiry;
 mod growth;
 mod healthy;

@@ -166,13 +166,9 @@ pub(super) async fn partly_committed(case: &mut Case) {
     case.topic().write_to_all_partitions();
     case.topic().write_burst(3);
     case.consider_change().await;
-    let remedy = case.expect_warning("group retention GROUP 90d", "no-offset").await;
-    let is_fixed = if case.rng.bool() {
-        // The open alerts may all be about something else.
-        case.follow_advice().await || case.follow_doctor().await
-    } else {
-        case.follow_all(Vec::from_iter(remedy)).await
-    };
+    case.expect_warning("group retention GROUP 90d", "no-offset").await;
+    // The open alerts may all be about something else.
+    let is_fixed = case.follow_advice().await || case.follow_doctor().await;
     if !is_fixed {
         case.fail(Symptom::NoFix, "partly-committed", "records wait in partitions without an offset");
     }

@@ -217,7 +217,7 @@ impl Checkup {
             Cause::Unreachable => {
                 self.unanswered.entry(reason.message).or_default().insert(what.to_owned());
             }
-            Cause::Refused(_) | Cause::Incomplete | Cause::Other => {
+            Cause::Refused(_) | Cause::Incomplete | Cause::NoOrigin | Cause::Other => {
                 let rank = self.refused.len();
                 self.refused.entry(reason.message).or_insert((rank, reason.cause));
             }

@@ -206,6 +206,26 @@ impl GroupLedger {
         self.topics.iter().flat_map(|topic| &topic.partitions).map(|(_, stats)| &**stats)
     }
 
+    /// Returns the time of the last member or commit. The start of an added partition counts only if the
+    /// group has nothing else, and a renewal counts as the commit that it repeats.
+    pub(super) fn last_use(&self) -> Option<Timestamp> {
+        let mut last_use = self.rounds.empty_since;
+        let mut last_start = None;
+        for (partition, stats) in self.topics.iter().flat_map(|topic| &topic.partitions) {
+            let facts = &stats.facts;
+            // A tool that gives a whole topic its first offsets commits in partition 0 too.
+            let is_start = partition.0 > 0 && facts.offset == Offset::ZERO && facts.commits == 1;
+            if is_start {
+                last_start = last_start.max(Some(facts.last));
+            } else if facts.expires.is_some() {
+                last_use = last_use.max(Some(facts.reached));
+            } else {
+                last_use = last_use.max(Some(facts.last));
+            }
+        }
+        last_use.or(last_start)
+    }
+
     pub(super) fn empty_since(&self) -> Option<Timestamp> {
         if self.rounds.has_protocol { self.rounds.empty_since } else { None }
     }

@@ -141,11 +141,10 @@ impl Ledger {
     }
 
     /// Returns when a group without members last committed an offset or had a member, as far as that is
-    /// known.
+    /// known. Commits that only protect the group do not count.
     #[must_use]
     pub fn last_use(&self, group: &str) -> Option<Timestamp> {
-        let commit_times = self.commits(group).map(|commit| commit.last);
-        commit_times.chain(self.rounds(group).empty_since).max()
+        self.groups.get(group)?.last_use()
     }
 
     /// Returns the time of the last commit, if a consumer still seems to commit for a group without being its

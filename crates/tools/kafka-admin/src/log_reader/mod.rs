@@ -64,7 +64,7 @@ impl LedgerRead {
         if self.unfinished == 0 {
             return None;
         }
-        Some(Reason::incomplete(format!("{TOPIC} takes too long to read; --strict waits for it")))
+        Some(Reason::incomplete(format!("{TOPIC} takes too long to read")))
     }
 
     /// Returns the events, such as resets and expiries, as a source that covers the time up to `until`.

@@ -67,15 +67,6 @@ pub fn plan(facts: &Facts) -> OffsetPlan {
             Err(why) => plan.left_out.push(LeftOut { partition: partition.clone(), why }),
         }
     }
-
-    // Where the source has no offset in a copied topic, the group keeps its own, and may miss records that
-    // the source would read.
-    let copied_topics: BTreeSet<&str> = facts.copied.keys().map(|partition| &*partition.topic).collect();
-    for partition in facts.committed.keys() {
-        if copied_topics.contains(&*partition.topic) && !facts.copied.contains_key(partition) {
-            plan.doubts.insert(partition.clone(), Doubt::NotCopied);
-        }
-    }
     plan
 }
 

@@ -337,8 +337,6 @@ pub enum Doubt {
     OtherRecord,
     /// The offset is from another topic or cluster, and was not translated.
     OtherLog,
-    /// The source has no offset in this partition of a copied topic, and the group keeps its own.
-    NotCopied,
 }
 
 impl OffsetPlan {

@@ -12,7 +12,7 @@ use super::offsets::{
 };
 use crate::commit_metadata;
 use crate::facts::{LogFacts, Logs};
-use crate::reason::Reason;
+use crate::reason::{Cause, Reason};
 
 /// What happens to the metadata of an offset. Parallel consumers and Kafka Streams store state in it that is
 /// valid only for the old offset.
@@ -65,13 +65,8 @@ pub struct Facts {
     pub logs: Logs,
 }
 
-const NOTHING_TO_SHIFT: &str = "has no committed offset to shift";
-const NOT_IN_SOURCE: &str = "the source has no offset for";
-
-/// Whether a partition is left out only because there is no offset from which its target could follow.
-#[must_use]
-pub fn lacks_origin(why: &Reason) -> bool {
-    why.message.ends_with(NOTHING_TO_SHIFT) || why.message.starts_with(NOT_IN_SOURCE)
+const fn no_origin(message: String) -> Reason {
+    Reason { message, cause: Cause::NoOrigin }
 }
 
 /// Plans a reset.
@@ -140,7 +135,8 @@ fn plan_move(
         Destination::End => (commit_at_found(log.end, new_metadata), None),
         Destination::At(offset) => commit_within_log(*offset, &log, new_metadata),
         Destination::Shift(count) => {
-            let from = old.ok_or_else(|| Reason::other(format!("{partition} {NOTHING_TO_SHIFT}")))?;
+            let from =
+                old.ok_or_else(|| no_origin(format!("{partition} has no committed offset to shift")))?;
             commit_within_log(Offset(from.offset.0.saturating_add(*count)), &log, new_metadata)
         }
         Destination::Found(found) => match found.get(partition) {
@@ -151,8 +147,9 @@ fn plan_move(
             None => return Err(Reason::other(format!("no data about {partition}"))),
         },
         Destination::Given(given, _) | Destination::Foreign(given) => {
-            let given =
-                given.get(partition).ok_or_else(|| Reason::other(format!("{NOT_IN_SOURCE} {partition}")))?;
+            let given = given
+                .get(partition)
+                .ok_or_else(|| no_origin(format!("the source has no offset for {partition}")))?;
             let (mut new, clamped) = clamp_commit(given, &log);
             // A snapshot or another group gives whole commits, while a file or a replay may name only
             // offsets.

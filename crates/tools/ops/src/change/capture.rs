@@ -86,8 +86,7 @@ impl Present {
         let snapshot::Capture { snapshot, lacking, notes } = capturing.finish(cluster)?;
         if let Some(Reason { message, cause }) = lacking.into_iter().next() {
             let of_group = unreadable.unwrap_or_default();
-            let message =
-                format!("cannot save the committed offsets{of_group}, so nothing was changed: {message}");
+            let message = format!("cannot save the committed offsets{of_group}: {message}");
             return Err(Reason { message, cause }.into());
         }
         for note in BTreeSet::from_iter(notes.into_iter().map(|note| note.message)) {

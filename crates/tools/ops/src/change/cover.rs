@@ -9,9 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::TopicPartition;
 use milepost_client::groups::{Committed, Hold};
 use milepost_history::is_repartition_topic;
-use milepost_kafka_admin::plan::{EpochSource, Move, OffsetPlan, Span, reset};
+use milepost_kafka_admin::plan::{EpochSource, Move, OffsetPlan, Span};
 use milepost_kafka_admin::reading::Reading;
-use milepost_kafka_admin::{GroupFacts, LogFacts, PartitionFacts, Position, Reason, counted, shown_name};
+use milepost_kafka_admin::{
+    Cause, GroupFacts, LogFacts, PartitionFacts, Position, Reason, counted, shown_name,
+};
 
 use super::request::Begin;
 use super::steps::Intent;
@@ -169,7 +171,7 @@ impl Cover<'_> {
 
     /// Judges a partition that the plan does not touch. `left_out` says why it has no target.
     fn need_without_move(&self, facts: &PartitionFacts, log: LogFacts, left_out: Option<&Reason>) -> Need {
-        let has_failed = left_out.is_some_and(|why| !reset::lacks_origin(why));
+        let has_failed = left_out.is_some_and(|why| why.cause != Cause::NoOrigin);
         if has_usable_offset(facts, log) || has_failed {
             return Need::Settled;
         }
@@ -232,7 +234,6 @@ pub(super) fn missing_targets(plans: &[OffsetPlan], intent: &Intent<'_>) -> Opti
     if count == 0 || plans.iter().all(OffsetPlan::is_noop) {
         return None;
     }
-    let message =
-        format!("nothing was changed, because the target is missing in {}", counted(count, "partition"));
+    let message = format!("the target is missing in {}", counted(count, "partition"));
     Some(Remark::manual(Code::NoTarget, message, "mend that, or choose the other partitions with --topic"))
 }

@@ -72,12 +72,15 @@ impl GroupDeletion {
         }
 
         let plan = delete::plan(&groups);
+        if plan.refused.iter().any(|(name, _)| name.contains('*')) {
+            session.note("a name is not a pattern; to select groups by a regular expression, use --match");
+        }
         let offsets: BTreeMap<_, _> =
             groups.iter().map(|group| (group.group.clone(), gather::committed(group))).collect();
         let deleted: BTreeSet<&String> = plan.groups.iter().map(|planned| &planned.group).collect();
         let mut lags = Vec::new();
         for group in groups.iter().filter(|group| deleted.contains(&group.group)) {
-            let mut facts = Facts::new(Kind::Delete, group, session.cluster_flags());
+            let mut facts = Facts::new(Kind::Delete, group);
             facts.is_kept = kept.contains(&group.group);
             let mut outlook = outlook::check(&facts);
             lags.append(&mut outlook.notes);
@@ -86,11 +89,7 @@ impl GroupDeletion {
         session.note_few(&lags);
 
         for why in plan.groups.iter().filter_map(|planned| planned.not_kept.as_ref()) {
-            session.warn(Remark::manual(
-                Code::NoUndo,
-                format!("{why}; its deletion cannot be undone"),
-                "check that nobody needs it",
-            ));
+            session.warn(Remark::note(Code::NoUndo, format!("{why}; its deletion cannot be undone")));
         }
 
         let deleted_groups: Vec<_> = groups.iter().filter(|group| deleted.contains(&group.group)).collect();
@@ -187,7 +186,7 @@ fn restorable_groups(plan: &DeletePlan) -> Vec<&str> {
 
 impl Steps for GroupDeletion {
     fn document(&self, report: &Report) -> Document {
-        let snapshot_and_undo = report.snapshot.clone().zip(report.undo.clone());
+        let snapshot_and_undo = report.snapshot.clone().zip(report.unattended_undo());
         Document::Deletions(GroupDelete::new(&self.plan, &self.results, snapshot_and_undo.as_ref()))
     }
 

@@ -6,9 +6,9 @@
 //! cannot have a leader epoch.
 //!
 //! So a renewal sends a retention time only for such a classic group, and any plan sends one if it would
-//! otherwise cut one short. The renewal's deadline is far away, because in a quiet partition it also passes
-//! while the group runs. The offset would then expire at the shortest stop, which it survives without a
-//! renewal.
+//! otherwise cut one short, or if its offsets would soon expire. The deadline is far away, because in a quiet
+//! partition it also passes while the group runs. The offset would then expire at the shortest stop, which it
+//! survives without a renewal.
 //!
 //! Without `__consumer_offsets`, an offset without a leader epoch may have any retention time. The plan then
 //! carries over the one that this machine has set, or else sends a year. A renewal sends its far deadline.
@@ -161,6 +161,10 @@ pub(super) fn settle(
         plan.assumes_retention = retention_ms.is_none();
         if choice == Choice::Automatic {
             clocks.choose_retention(plan);
+            if clocks.expires_soon(plan) && groups::check_retention_commits(cluster, &plan.group).is_ok() {
+                plan.retain_for(Expiry::PRECAUTION_MS);
+                plan.expiry = Some(Expiry::assumed(Expiry::PRECAUTION_MS, clocks.now));
+            }
         }
         if plan.retention_ms.is_some() {
             check_version(cluster, &plan.group)?;
@@ -264,7 +268,7 @@ fn unknown_deadline(group: &str, reason: &Reason) -> Remark {
         "{}: cannot check whether the offsets have a retention time of their own, which this change ends{why}",
         shown_name(group)
     );
-    Remark::manual(Code::ExpiryUnknown, message, "if you have set one, run `milepost group retention` again")
+    Remark::note(Code::ExpiryUnknown, message)
 }
 
 /// Refuses to renew a group that could not be described, because its kind decides which commit restarts the
@@ -356,6 +360,11 @@ impl Clocks<'_> {
         expiry.0 - self.now.0 < self.assumed_retention_ms() / NEAR_PART
     }
 
+    /// Whether the plan's offsets would soon expire, and so take its move with them.
+    fn expires_soon(&self, plan: &OffsetPlan) -> bool {
+        plan.expiry.is_none() && self.estimated_expiry(&plan.group).is_some_and(|time| self.is_near(time))
+    }
+
     /// Returns the expiry that the plan must keep, if an earlier commit has a retention time that outlasts a
     /// plain commit. A renewal starts that retention time again.
     fn own_expiry(&self, plan: &OffsetPlan) -> Option<Timestamp> {
@@ -445,21 +454,12 @@ impl Clocks<'_> {
                 "{group}: the cluster does not tell its offset retention, so milepost assumes {relation}{}",
                 format_ms(expiry.lifetime_ms)
             );
-            session.warn(Remark::manual(
-                Code::ExpiryUnknown,
-                message,
-                "if it has another, set a time above it with `milepost group retention`",
-            ));
+            session.warn(Remark::note(Code::ExpiryUnknown, message));
         }
         if plan.expiry.is_none() && self.log.is_err() && self.plain_expiry(&plan.group).is_none() {
-            if session.is_brief {
-                session.note(&format!("start {group} soon: its offsets may expire"));
-                return;
-            }
             let usually = if self.retention_ms.is_some() { "" } else { "by default " };
-            session.note(&format!(
-                "{group}: the new offsets expire {usually}{} after the group's stop, whose time is unknown; \
-                 if that may be soon, run `milepost group retention` afterwards",
+            session.detail(&format!(
+                "{group}: the new offsets expire {usually}{} after the group's stop, whose time is unknown",
                 format_ms(self.assumed_retention_ms())
             ));
         }
@@ -476,9 +476,8 @@ impl Clocks<'_> {
                     expiries.times.extend(plan.written().map(|planned| (planned.partition.clone(), time)));
                 }
                 None => {
-                    let seems_near =
-                        self.estimated_expiry(&plan.group).is_some_and(|time| self.is_near(time));
-                    expiries.may_be_overdue = self.counts_from_stop && (plan.is_renewal() || seems_near);
+                    expiries.may_be_overdue =
+                        self.counts_from_stop && (plan.is_renewal() || self.expires_soon(plan));
                 }
             }
         }

@@ -12,7 +12,7 @@ use super::collector::Collector;
 use super::groups::GroupChange;
 use super::prepared::{Approval, Outcome, Prepared};
 use super::request::{Live, Options};
-use crate::log::{Kind, Operation, Origin};
+use crate::log::{Kind, Operation, Origin, State};
 use crate::{Error, Session};
 
 /// Turns off the watch after a move that another one follows. During a watch, the group would read on past
@@ -52,8 +52,6 @@ impl FurtherMoves {
         let is_running = matches!(plan.presence, Presence::Members { .. });
         let live = self.options.live.unwrap_or_default().after_plan();
         let options = Options {
-            // `--strict` applies to the command as a whole, so it must not refuse this move.
-            is_strict: false,
             begin: live.begin,
             live: Some(if turn == Turn::Last { live } else { unwatched(live) }),
             ..self.options.clone()
@@ -71,12 +69,12 @@ impl FurtherMoves {
         prepared.allow_live()?;
 
         // The remarks of this plan are not shown, because the first plan has made them all.
-        let mut outcome = prepared.with_remarks(collector).apply(self.approval.clone(), &mut |_| {})?;
+        let mut outcome = prepared.with_remarks(collector).apply_move(self.approval.clone(), &mut |_| {})?;
         for warning in outcome.report.warnings.drain(..) {
             self.session.warn(warning);
         }
-        // Without a snapshot, the notes say only that the group was at the target already.
-        if outcome.report.snapshot.is_some() {
+        // The notes of any other move say how far it has come, which is not true of the whole command.
+        if outcome.state == State::Done && outcome.report.snapshot.is_some() {
             for note in &outcome.report.notes {
                 self.session.note(note);
             }

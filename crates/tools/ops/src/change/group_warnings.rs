@@ -10,7 +10,7 @@ use milepost_kafka_admin::plan::{Doubt, Move, OffsetPlan, Presence, share};
 use milepost_kafka_admin::{counted, shown_name};
 
 use crate::log::Kind;
-use crate::{Code, Remark, Session};
+use crate::{Code, Remark, Remedy, Session};
 
 /// Whether it is the purpose of a change to create a group, or to bring one back.
 pub(super) fn expects_new_group(kind: Kind) -> bool {
@@ -25,17 +25,14 @@ pub(super) fn report(session: &Session, plan: &OffsetPlan, kind: Kind) {
             session.note(&format!("the copy creates the new group {group}"));
         }
         Presence::Absent if !plan.moves.is_empty() => {
-            let message = format!("{group}: the group does not exist, and will be created");
-            let remedy = if expects_new_group(kind) { "that is expected" } else { "check its name" };
-            session.warn(Remark::manual(Code::NewGroup, message, remedy));
+            session.warn(Remark::note(
+                Code::NewGroup,
+                format!("{group}: the group does not exist, and will be created"),
+            ));
         }
         Presence::Unknown(reason) => {
             let message = format!("{group}: cannot check whether the group has members ({reason})");
-            session.warn(Remark::manual(
-                Code::MembersUnknown,
-                message,
-                "if it does, the cluster refuses the change, so stop them",
-            ));
+            session.warn(Remark::note(Code::MembersUnknown, message));
         }
         Presence::Absent | Presence::Empty | Presence::Members { .. } => {}
     }
@@ -45,87 +42,71 @@ pub(super) fn report(session: &Session, plan: &OffsetPlan, kind: Kind) {
     }
 }
 
-/// Warns of targets outside the log. The plan must have its final offsets, which `--begin-at` may have
-/// chosen.
-pub(super) fn report_clamped(session: &Session, plan: &OffsetPlan, kind: Kind) {
-    let group = shown_name(&plan.group);
-    for planned in &plan.moves {
-        if let Some(clamped) = planned.clamped {
-            // The undo of an event has its own warning of deleted records.
-            let is_restated =
-                kind == Kind::Undo && plan.share.is_none() && clamped.asked < planned.new.offset;
-            if is_restated && session.is_brief {
-                continue;
-            }
-            let message = format!(
-                "{group} {}: offset {} is outside the log; using {}",
-                planned.partition, clamped.asked, planned.new.offset
-            );
-            session.warn(Remark::manual(Code::OutsideLog, message, "check the target"));
-        }
-    }
-}
-
-/// Returns the warnings about lost or repeated records.
-pub(super) fn about_records(plan: &OffsetPlan) -> Vec<Remark> {
+/// Returns the remarks about lost or repeated records. The plan must have its final offsets, which
+/// `--begin-at` may have chosen.
+pub(super) fn about_records(plan: &OffsetPlan, kind: Kind) -> Vec<Remark> {
     let mut warnings = uncertain_copies(plan);
-    warnings.extend(plan.moves.iter().filter_map(outside_log));
+    warnings.extend(plan.moves.iter().filter_map(|planned| outside_log(plan, planned, kind)));
     warnings.extend(repeated_finished(plan));
     for message in share::warnings(plan) {
-        warnings.push(Remark::manual(
-            Code::RepeatsFinished,
-            message,
-            "check that the consumers can take that",
-        ));
+        warnings.push(Remark::note(Code::RepeatsFinished, message));
     }
     if plan.share.is_some() && !plan.forgets.is_empty() {
         let message = format!(
             "{}: where the start offset is deleted, share.auto.offset.reset decides; by default, the group skips to the end",
             shown_name(&plan.group)
         );
-        warnings.push(Remark::manual(Code::NoOffset, message, "reset the group there instead"));
+        warnings.push(lost_offset(message, kind == Kind::DeleteOffsets));
     }
     warnings
 }
 
-/// A renewal writes an offset exactly, and so does an undo that returns to one beyond the end.
-fn outside_log(planned: &Move) -> Option<Remark> {
-    let start = planned.log?.start.offset;
-    let end = planned.log?.end.offset;
-    let offset = planned.new.offset;
-    if (start..=end).contains(&offset) {
-        return None;
+/// Returns the remark about an offset that the change deletes. `is_named` says that this is its purpose.
+pub(super) fn lost_offset(message: String, is_named: bool) -> Remark {
+    if is_named {
+        return Remark::note(Code::NoOffset, message);
     }
-    let message = format!("{}: offset {offset} is outside the log ({start} to {end})", planned.partition);
-    let remedy = "auto.offset.reset then applies, so reset the group to earliest with --if-at invalid";
-    Some(Remark::manual(Code::NoOffset, message, remedy))
+    Remark::manual(Code::UnsafeStart, message, "reset the group there instead")
+}
+
+/// Tells of a target outside the log. A renewal writes it exactly, and so does an undo that returns to an
+/// offset beyond the end. Any other change takes the nearest end of the log.
+fn outside_log(plan: &OffsetPlan, planned: &Move, kind: Kind) -> Option<Remark> {
+    let place = format!("{} {}", shown_name(&plan.group), planned.partition);
+    let offset = planned.new.offset;
+    if let Some(clamped) = planned.clamped {
+        // The undo of an event has its own note of deleted records.
+        if kind == Kind::Undo && plan.share.is_none() && clamped.asked < offset {
+            return None;
+        }
+        let message = format!("{place}: offset {} is outside the log; using {offset}", clamped.asked);
+        return Some(Remark::note(Code::OutsideLog, message));
+    }
+
+    let log = planned.log.filter(|log| !log.has(offset))?;
+    let message = format!(
+        "{place}: offset {offset} is outside the log ({} to {}), so auto.offset.reset applies",
+        log.start.offset, log.end.offset
+    );
+    Some(lost_offset(message, plan.is_renewal()))
 }
 
 /// Warns of each partition in which a copy or an import may not give the group the position that it had in
 /// the source.
 fn uncertain_copies(plan: &OffsetPlan) -> Vec<Remark> {
-    let group = shown_name(&plan.group);
     let mut warnings = Vec::new();
     for (partition, doubt) in &plan.doubts {
-        let (code, what, remedy) = match doubt {
-            Doubt::OtherRecord => (
-                Code::UncertainCopy,
+        let why = match doubt {
+            Doubt::OtherRecord => {
                 "the search did not end at the timestamp of the position; \
-                 if this topic begins after that record or has lost it, the group may skip records",
-                "check with group peek, and move it further back with group reset",
-            ),
-            Doubt::OtherLog => (
-                Code::UncertainCopy,
-                "the offset is from another topic or cluster; if the records have other offsets here, the group may skip some",
-                "group import and group copy translate offsets with --by-record or --by-time",
-            ),
-            Doubt::NotCopied => (
-                Code::InexactCopy,
-                "no offset is copied for this partition, so the group keeps its own",
-                "set it with group reset if that is wrong",
-            ),
+                 if this topic begins after that record or has lost it, the group may skip records"
+            }
+            Doubt::OtherLog => {
+                "the offset is from another topic or cluster; if the records have other offsets here, the group may skip some"
+            }
         };
-        warnings.push(Remark::manual(code, format!("{group} {partition}: {what}"), remedy));
+        let message = format!("{} {partition}: {why}", shown_name(&plan.group));
+        warnings.push(Remark::new(Code::UncertainCopy, message, Remedy::ByRecord));
     }
     warnings
 }
@@ -148,11 +129,7 @@ fn repeated_finished(plan: &OffsetPlan) -> Vec<Remark> {
                 planned.partition,
                 counted(map.done, "record")
             );
-            warnings.push(Remark::manual(
-                Code::RepeatsFinished,
-                message,
-                "check that it can take them twice",
-            ));
+            warnings.push(Remark::note(Code::RepeatsFinished, message));
         }
     }
     warnings
@@ -175,7 +152,7 @@ pub(super) fn for_protected(plan: &OffsetPlan, hold: &Hold) -> Vec<Remark> {
                 "{group} holds records past their retention; those that it skips in {partition} are deleted at the next \
                  check, and no undo brings them back"
             );
-            warnings.push(Remark::manual(Code::Expiring, message, "copy them with `milepost consume` first"));
+            warnings.push(Remark::note(Code::Expiring, message));
         }
     }
 
@@ -187,7 +164,7 @@ pub(super) fn for_protected(plan: &OffsetPlan, hold: &Hold) -> Vec<Remark> {
             "{group} is protected, so auto.offset.reset does not apply: it then starts at the oldest record of {partition}, \
              and misses those that the log no longer has"
         );
-        warnings.push(Remark::manual(Code::NoOffset, message, "reset the group there instead"));
+        warnings.push(Remark::note(Code::NoOffset, message));
     }
     warnings
 }

@@ -16,7 +16,7 @@ use milepost_kafka_admin::ledger::Replaced;
 use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::plan::{Deletion, OffsetPlan, Presence};
 use milepost_kafka_admin::snapshot::{Header, Scope, StoreError};
-use milepost_kafka_admin::{GroupFacts, Reason, RecordTimes, completion, counted, gather, shown_name};
+use milepost_kafka_admin::{GroupFacts, RecordTimes, completion, counted, gather, shown_name};
 
 use super::capture::{Earlier, Present};
 use super::gathering::{Reads, history_topics};
@@ -213,11 +213,6 @@ impl GroupChange {
         Ok(())
     }
 
-    /// Whether a member that a live move has removed may still be working.
-    pub(super) fn lacks_member(&self) -> bool {
-        self.live.as_ref().is_some_and(LiveMoves::lacks_member)
-    }
-
     /// Ends the pauses of running groups.
     fn resume(&mut self) {
         if let Some(live) = &mut self.live {
@@ -287,15 +282,17 @@ impl Steps for GroupChange {
     fn document(&self, report: &Report) -> Document {
         if let (Some(retention), [plan]) = (self.retention, &self.plans[..]) {
             return Document::Retention(
-                GroupRetention::new(&plan.group, retention, report.undo.clone()).with_expiry(plan.expiry),
+                GroupRetention::new(&plan.group, retention, report.unattended_undo())
+                    .with_expiry(plan.expiry),
             );
         }
         let (stage, outcomes) = match &self.outcomes {
             Some(outcomes) => (Stage::Written, outcomes),
             None => (Stage::Planned, &BTreeMap::new()),
         };
+        let undo = report.unattended_undo();
         Document::Offsets(
-            OffsetChange::new(stage, &self.plans, outcomes, report.snapshot.as_ref(), report.undo.as_ref())
+            OffsetChange::new(stage, &self.plans, outcomes, report.snapshot.as_ref(), undo.as_ref())
                 .with_records(report.records.as_deref(), report.resend.clone()),
         )
     }
@@ -306,6 +303,10 @@ impl Steps for GroupChange {
 
     fn clusters(&self) -> Vec<ClusterName> {
         vec![ClusterName::for_kafka(&self.session, &self.cluster, self.cluster_id.as_deref())]
+    }
+
+    fn is_at_target(&self) -> bool {
+        self.retention.is_none() && self.plans.iter().any(|plan| !plan.moves.is_empty())
     }
 
     /// Refuses groups with members, unless the move is live. The cluster would refuse them too, but only
@@ -451,10 +452,10 @@ impl Steps for GroupChange {
         if self.plans.iter().all(|plan| plan.is_renewal() && plan.is_in_place && plan.records() == (0, 0)) {
             report.undo = None;
         }
-        match (state, &report.undo) {
+        match (state, report.unattended_undo()) {
             (State::Unchanged, _) => {
                 report.resend = None;
-                report.notes.push("nothing was changed".to_owned());
+                report.notes.push(Error::UNCHANGED.to_owned());
             }
             // A brief output has the undo in the line before.
             (State::Incomplete, _) if self.session.is_brief => {
@@ -494,13 +495,13 @@ pub(super) fn refuse_outdated<'a>(
     group: &GroupFacts,
     mut shown: impl Iterator<Item = (&'a TopicPartition, Option<&'a Committed>)>,
 ) -> Result<(), Error> {
-    if let Some(Reason { message, cause }) = group.unknown.clone() {
-        return Err(Reason { message: format!("nothing was changed: {message}"), cause }.into());
+    if let Some(reason) = group.unknown.clone() {
+        return Err(reason.into());
     }
     let now = gather::committed(group);
     match shown.find(|(partition, old)| now.get(*partition) != *old) {
         Some((partition, _)) => Err(Error::Failed(format!(
-            "nothing was changed: {} {partition} has moved since the plan; make a new plan",
+            "{} {partition} has moved since the plan; make a new plan",
             shown_name(&group.group)
         ))),
         None => Ok(()),

@@ -15,7 +15,7 @@ use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{Reason, gather, shown_name};
 use milepost_model::words::format_duration;
 
-use super::live::{Pause, RunningGroup, SavedEnds, missing_members};
+use super::live::{Pause, RunningGroup, SavedEnds};
 use super::request::Live;
 use super::steps::{Capture, Document, Notice, Report, Steps};
 use crate::documents::member_change::MemberChange;
@@ -160,7 +160,7 @@ impl MembersChange {
         self.subject.state = State::Incomplete;
         let pause_result = match pause.settle(&mut self.cluster, &mut running, self.live.missing_members) {
             Err(error) => Err(error),
-            Ok(missing) => {
+            Ok(()) => {
                 let began = self.session.clock.instant();
                 let monitor = PauseMonitor {
                     session: &self.session,
@@ -171,7 +171,7 @@ impl MembersChange {
                     before: &before,
                     ends: &mut ends,
                 };
-                let result = monitor.run(duration, missing);
+                let result = monitor.run(duration);
                 self.pause = Some(self.session.clock.since(began));
                 match result {
                     // Ctrl-C is a normal way to end a pause.
@@ -223,19 +223,16 @@ struct PauseMonitor<'a> {
 }
 
 impl PauseMonitor<'_> {
-    /// Checks the pause until `duration` is over. `missing` names the members that have not come back.
+    /// Checks the pause until `duration` is over.
     ///
     /// It outlasts a cluster that does not answer for a while, but fails if the pause ends during such an
     /// outage.
-    fn run(mut self, duration: Duration, mut missing: Option<String>) -> Result<(), Error> {
+    fn run(mut self, duration: Duration) -> Result<(), Error> {
         let end = self.session.clock.instant() + duration;
-        match &missing {
-            None => self.say_paused(duration),
-            Some(missing) => self.status(&format!(
-                "milepost keeps the partitions for {}, but {missing} has not come back, and may still be working",
-                format_duration(duration)
-            )),
-        }
+        self.status(&format!(
+            "paused for {}; the members still finish the records that they have polled; Ctrl-C ends the pause",
+            format_duration(duration)
+        ));
 
         // The last good check is kept on two clocks: one for the timeout, and one for the message.
         let mut confirmed_instant = self.session.clock.instant();
@@ -245,14 +242,10 @@ impl PauseMonitor<'_> {
             let left = end.saturating_duration_since(self.session.clock.instant());
             self.cluster.pause(left.min(CHECK_INTERVAL))?;
             match self.check() {
-                Ok(are_all_back) => {
+                Ok(()) => {
                     if outage.is_some() {
                         outage = None;
                         self.status("the cluster answers again, and the pause has held");
-                    }
-                    if are_all_back && missing.is_some() {
-                        missing = None;
-                        self.say_paused(end.saturating_duration_since(self.session.clock.instant()));
                     }
                     confirmed_instant = self.session.clock.instant();
                     confirmed_time = self.session.clock.now();
@@ -281,21 +274,13 @@ impl PauseMonitor<'_> {
         }
     }
 
-    /// Checks that the pause holds, and protects partitions that the group has gained. Returns whether all
-    /// members are back.
-    fn check(&mut self) -> Result<bool, Error> {
-        let description = self.pause.check(&mut self.cluster)?;
+    /// Checks that the pause holds, and protects partitions that the group has gained.
+    fn check(&mut self) -> Result<(), Error> {
+        self.pause.check(&mut self.cluster)?;
         // This happens at each check and not only at the end, because the command may be killed.
         self.pause.pin_new(&mut self.cluster, self.running, self.before)?;
         self.ends.save([&*self.running].into_iter());
-        Ok(missing_members(self.running, &description).is_none())
-    }
-
-    fn say_paused(&self, duration: Duration) {
-        self.status(&format!(
-            "paused for {}; the members still finish the records that they have polled; Ctrl-C ends the pause",
-            format_duration(duration)
-        ));
+        Ok(())
     }
 
     fn status(&self, message: &str) {

@@ -30,7 +30,6 @@ mod readers;
 mod renewal;
 mod replay;
 mod request;
-mod results;
 mod retention;
 mod review;
 mod skip_series;
@@ -49,6 +48,5 @@ pub use prepared::{Approval, Outcome, Prepared, REASON_CHARS_MAX};
 pub use request::{
     Begin, Import, InitOffsets, Live, Mapping, MissingMembers, Options, Protect, Request, Reset,
 };
-pub use results::{partition_result, result_line};
 pub use steps::{Document, Notice, PlanDocument, Report};
 pub use verdict::Unread;

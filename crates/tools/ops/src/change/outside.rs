@@ -72,11 +72,7 @@ pub(super) fn warn(
             "{}: cannot check whether a consumer without membership is committing{why}",
             few(unknown)
         );
-        session.warn(Remark::manual(
-            Code::CommitsUnknown,
-            message,
-            "if one is, stop it, or it overwrites the change",
-        ));
+        session.warn(Remark::note(Code::CommitsUnknown, message));
     }
     found
 }

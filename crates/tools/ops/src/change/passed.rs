@@ -221,8 +221,8 @@ fn write(
 ) -> Result<PathBuf, Error> {
     let store = session.store()?;
     let path = store.path(&operation.id)?.with_extension(extension);
-    store.write(&path, false, content).map_err(|error| {
-        Error::Failed(format!("cannot save the records, so nothing was changed: {}: {error}", path.display()))
-    })?;
+    store
+        .write(&path, false, content)
+        .map_err(|error| Error::Failed(format!("cannot save the records: {}: {error}", path.display())))?;
     Ok(path)
 }

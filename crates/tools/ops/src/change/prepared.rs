@@ -15,13 +15,13 @@ use milepost_positions::Address;
 use super::collector::Collector;
 use super::group_warnings::expects_new_group;
 use super::passed::PassedRecords;
-use super::steps::{Capture, Document, Intent, Notice, PlanDocument, Report, Steps};
+use super::steps::{Capture, Intent, Notice, PlanDocument, Report, Steps};
 use super::verdict::{Named, Totals, Unread};
 use super::{Begin, Options};
 use crate::documents::plan::PlanFields;
 use crate::forecast::PlanForecast;
 use crate::log::{self, Kind, Operation, Origin, State, Subject, targets_name};
-use crate::{Code, Effect, Error, Remark, Session, quote};
+use crate::{Code, Effect, Error, PlantedBug, Remark, Session, quote};
 
 /// The longest reason.
 pub const REASON_CHARS_MAX: usize = 1_000;
@@ -76,6 +76,8 @@ pub struct Approval {
 pub struct Outcome {
     /// How far the change came.
     pub state: State,
+    /// The groups and readers, with the positions that the write has found.
+    pub(super) subjects: Vec<Subject>,
     /// The result for each position.
     pub document: PlanDocument,
     /// The command that undoes the change, and its notes and errors.
@@ -207,6 +209,11 @@ impl Prepared {
         self.steps.is_noop()
     }
 
+    /// Whether the change interrupts running consumers.
+    pub fn interrupts(&self) -> bool {
+        self.steps.interrupts()
+    }
+
     /// Whether a person should be asked first.
     pub fn needs_approval(&self) -> bool {
         !self.steps.is_harmless() && !self.is_noop()
@@ -216,37 +223,26 @@ impl Prepared {
     pub fn refusals(&self) -> Vec<Remark> {
         let mut refusals = self.steps.refusals();
         refusals.extend(Remark::fold(&self.refused));
-        // A script starts the consumers after a plan that writes nothing too, and they need their offsets.
-        let lacks_offset = self.warnings.iter().any(|warning| warning.code == Code::NoOffset);
-        if self.breaks_strict(&self.warnings) && (lacks_offset || !self.is_noop()) {
-            let message = "nothing was changed, because the plan warns of a possible loss";
-            refusals.push(Remark::manual(
-                Code::Strict,
-                message,
-                "follow that warning, or leave out --strict",
-            ));
-        }
         if refusals.is_empty() {
-            refusals.extend(self.missing_consent());
+            let codes: BTreeSet<Code> = self.unaccepted().iter().map(|warning| warning.code).collect();
+            refusals.extend(Remark::not_accepted(codes));
         }
         refusals
     }
 
-    /// Refuses a change that no person confirms, if it has warnings that need consent and lack it.
-    fn missing_consent(&self) -> Option<Remark> {
-        let options = &self.options;
-        if !options.is_unattended || options.is_like_kafka || self.is_noop() {
-            return None;
+    /// Returns the warnings that need consent and lack it, in a change that no person confirms.
+    pub fn unaccepted(&self) -> Vec<&Remark> {
+        if !self.options.is_unattended || self.is_noop() {
+            return Vec::new();
         }
-        let needed =
-            self.warnings.iter().filter(|warning| warning.needs_consent()).map(|warning| warning.code);
-        let missing: BTreeSet<Code> = needed.filter(|code| !options.accepted.contains(code)).collect();
-        Remark::not_accepted(missing)
+        self.warnings.iter().filter(|warning| self.lacks_consent(warning)).collect()
     }
 
-    /// Whether `--strict` is given, and one of these warnings is about a possible loss of records.
-    fn breaks_strict(&self, warnings: &[Remark]) -> bool {
-        self.options.is_strict && warnings.iter().any(Remark::may_lose_records)
+    fn lacks_consent(&self, warning: &Remark) -> bool {
+        let is_accepted = self.options.accepted.contains(&warning.code)
+            || self.options.is_like_kafka
+            || self.session.planted.is(PlantedBug::ConsentAssumed);
+        warning.needs_consent() && !is_accepted
     }
 
     /// The errors that a dry run shares with the change: what the plan leaves out, and then the refusals.
@@ -263,18 +259,10 @@ impl Prepared {
         if !self.is_noop() || !self.refused.is_empty() || self.shortfall.is_some() {
             return None;
         }
-        match self.steps.document(&Report::default()) {
-            Document::Offsets(_) | Document::Moves(_) if self.options.only_back => {
-                Some("nothing to move back")
-            }
-            Document::Offsets(plan) if plan.groups.iter().any(|group| !group.partitions.is_empty()) => {
-                Some("nothing to change: the committed offsets are already there")
-            }
-            Document::Moves(_) if self.steps.shortfalls().is_empty() => {
-                Some("nothing to change: the positions are already there")
-            }
-            _ => None,
+        if self.options.only_back {
+            return Some("nothing to move back");
         }
+        self.steps.is_at_target().then_some("nothing to change: the positions are already there")
     }
 
     /// Estimates what Kafka's groups have to read afterwards. This reads their history, so only a plan for
@@ -288,6 +276,15 @@ impl Prepared {
     /// # Errors
     /// Only if no position was written. Every later failure is in the outcome.
     pub fn apply(self, approval: Approval, notify: &mut dyn FnMut(Notice)) -> Result<Outcome, Error> {
+        self.apply_move(approval, notify).map_err(Error::before_write)
+    }
+
+    /// As [`Prepared::apply`], for a move that may follow others of the same command.
+    pub(super) fn apply_move(
+        self,
+        approval: Approval,
+        notify: &mut dyn FnMut(Notice),
+    ) -> Result<Outcome, Error> {
         let collector = Arc::clone(&self.collector);
         // `apply_steps` drops the steps before the flush, so the caller also gets their notes about a pause
         // that has ended early.
@@ -296,7 +293,9 @@ impl Prepared {
 
     /// Does the work of `apply`: refuses or runs the plan, and builds its outcome.
     fn apply_steps(mut self, approval: Approval, notify: &mut dyn FnMut(Notice)) -> Result<Outcome, Error> {
-        self.session.fail(self.refusals().into_iter().map(Error::Refused).collect())?;
+        if let Some(refusal) = self.refusals().pop() {
+            return Err(Error::Refused(refusal));
+        }
 
         let mut report = Report::default();
         let state = if self.is_noop() { State::Done } else { self.run(approval, &mut report, notify)? };
@@ -321,17 +320,20 @@ impl Prepared {
         // The report has only the warnings that the plan has not shown. The document has all.
         report.warnings = self.collector.take_warnings();
         report.warnings.retain(|warning| !self.warnings.contains(warning));
-        if report.errors.is_empty() && self.breaks_strict(&report.warnings) {
-            report.errors.push(Error::Failed(
-                "the change was made, but its result warns of a possible loss".to_owned(),
-            ));
+        let is_new = |warning: &Remark| self.warnings.iter().all(|shown| shown.code != warning.code);
+        if report.warnings.iter().any(|warning| self.lacks_consent(warning) && is_new(warning)) {
+            report.is_unsettled = true;
+            report.errors.insert(0, Error::Failed("the change was written, but may not hold".to_owned()));
         }
+        let subjects = self.subjects();
+        let has_positions = subjects.iter().any(|subject| !subject.lanes.is_empty());
+        report.is_unsettled |= state == State::Incomplete && has_positions;
 
         let warnings =
             self.expected.iter().chain(&self.warnings).chain(&report.warnings).map(Into::into).collect();
         let fields = PlanFields { clusters: self.steps.clusters(), warnings, refusals: Vec::new() };
         let document = PlanDocument { change: self.steps.document(&report), fields };
-        Ok(Outcome { state, document, report })
+        Ok(Outcome { state, subjects, document, report })
     }
 
     /// Takes a plan that has something to write from the second check to the read-back. Returns how far the
@@ -371,12 +373,12 @@ impl Prepared {
     /// Ends a change that has become needless. For a skip this is an error, and for any other move a success
     /// with a note.
     fn report_target_passed(&self, report: &mut Report) -> Result<State, Error> {
-        const PASSED: &str = "nothing was changed: the group has passed the target by itself";
+        const PASSED: &str = "the group has passed the target by itself";
         let is_skip = self.passed.is_some();
         if is_skip {
             return Err(Error::Failed(PASSED.to_owned()));
         }
-        report.notes.push(PASSED.to_owned());
+        report.notes.push(format!("{}: {PASSED}", Error::UNCHANGED));
         Ok(State::Done)
     }
 
@@ -517,13 +519,13 @@ impl Prepared {
             self.subjects().iter().any(|subject| subject.cluster_id.is_some() || subject.address.is_none());
         let live = if self.options.live.is_some() && has_group { " --live" } else { "" };
         let restore_command = |name: &str, flags: &str| {
-            let flags = format!("{}{flags}{live} --yes", self.session.snapshots_flag());
+            let flags = format!("{}{flags}{live}", self.session.snapshots_flag());
             quote::command("group snapshot restore", [name], &flags)
         };
 
         report.snapshot = Some(id.clone());
         report.undo = can_be_undone.then(|| restore_command(id, &undo_flags));
-        report.finish = has_targets.then(|| restore_command(&targets_name(id), &finish_flags));
+        report.finish = has_targets.then(|| restore_command(&targets_name(id), &finish_flags) + " --yes");
         Ok(())
     }
 
@@ -575,5 +577,5 @@ impl Prepared {
 }
 
 fn cannot_save(error: impl std::fmt::Display) -> Error {
-    Error::Failed(format!("cannot save a snapshot, so nothing was changed: {error}"))
+    Error::Failed(format!("cannot save a snapshot: {error}"))
 }

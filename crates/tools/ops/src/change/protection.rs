@@ -153,7 +153,7 @@ impl ProtectionChange {
                     "where it has no offset in {topic}, auto.offset.reset=latest then skips up to {}",
                     counted(count, "record")
                 );
-                self.warn(Code::NoOffset, &effect, "give it offsets there first");
+                self.warn(Code::UnsafeStart, &effect, "give it offsets there first");
             }
             if held.offsets == 0 {
                 self.note(&format!("retention no longer waits for it in {topic}"));
@@ -181,7 +181,7 @@ impl ProtectionChange {
         let present = retention::read(cluster, &group.group)?;
         let earlier = groups::GroupRetention { is_protected: false, ..present }.effective();
 
-        let mut facts = Facts::new(log::Kind::Protect, group, session.cluster_flags());
+        let mut facts = Facts::new(log::Kind::Protect, group);
         // Each removed topic has had its own warning.
         facts.topics.clear();
         facts.shortened = outlook::gather::shortened(session, cluster, &group.group, earlier)?;
@@ -237,7 +237,7 @@ impl Steps for ProtectionChange {
     fn document(&self, report: &Report) -> Document {
         Document::Protection(GroupProtect::new(
             vec![Protection::new(&self.subject.name, &self.new)],
-            report.undo.clone(),
+            report.unattended_undo(),
         ))
     }
 
@@ -267,7 +267,9 @@ impl Steps for ProtectionChange {
         if setting_values(&present) == setting_values(&self.old) {
             return Ok(());
         }
-        Err(Error::Failed("nothing was changed, because somebody else has changed the protection meanwhile; run the command again".to_owned()))
+        Err(Error::Failed(
+            "somebody else has changed the protection meanwhile; run the command again".to_owned(),
+        ))
     }
 
     /// Saves the group's offsets only if the change may let them expire at once.

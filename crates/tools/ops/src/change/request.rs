@@ -241,8 +241,6 @@ pub struct Options {
     pub is_like_kafka: bool,
     /// Where a group begins in partitions with records and no usable offset.
     pub begin: Option<Begin>,
-    /// Whether a warning of a possible loss refuses the plan, or fails the result.
-    pub is_strict: bool,
     /// Whether a reset leaves the partitions alone in which it would pass unread records.
     pub only_back: bool,
     /// If this is not empty, a reset moves only the partitions that meet one of these conditions.
@@ -281,15 +279,25 @@ impl Live {
 }
 
 /// What to do about members that have not joined again after their removal.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MissingMembers {
-    /// Go on after some seconds, and warn.
-    #[default]
-    Warn,
     /// Wait for this long, and then leave without a change.
     WaitFor(Duration),
     /// Go on after some seconds, because the user knows that they are dead.
     AreDead,
+}
+
+impl MissingMembers {
+    /// How long a change waits for busy members if no person watches it.
+    pub const DEFAULT_WAIT: Duration = Duration::from_secs(30);
+    /// The wait that outlasts a batch: Kafka's default for `max.poll.interval.ms`.
+    pub const LONG_WAIT: Duration = Duration::from_mins(5);
+}
+
+impl Default for MissingMembers {
+    fn default() -> Self {
+        Self::WaitFor(Self::DEFAULT_WAIT)
+    }
 }
 
 /// Where a group begins in a partition without an offset.

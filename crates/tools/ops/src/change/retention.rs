@@ -118,9 +118,9 @@ impl RetentionChange {
             topics.extend(outlook::gather::quiet_topics(&group, reading));
             gathered.add_topics(cluster, topics.iter().map(String::as_str))?;
             gathered.add_partitions_to(&mut group, &topics);
-            let mut facts = Facts::new(Kind::Retention, &group, session.cluster_flags());
+            let record_retentions_ms;
+            let mut facts = Facts::new(Kind::Retention, &group);
             facts.reading = reading;
-            facts.takes_all_topics = true;
             facts.hold = holds.get(&self.group);
             if is_shorter {
                 let retention = self.retention.effective();
@@ -128,8 +128,9 @@ impl RetentionChange {
             }
             if let Some(promised) = promised {
                 facts.promised_ms = Some(kept::to_ms(promised));
-                facts.record_retentions_ms =
+                record_retentions_ms =
                     outlook::gather::record_retentions_ms(session, cluster, &facts.topics)?;
+                facts.record_retentions_ms = &record_retentions_ms;
             } else {
                 // Without a promise, the change claims nothing about the records of any topic.
                 facts.topics.clear();
@@ -146,7 +147,8 @@ impl RetentionChange {
 impl Steps for RetentionChange {
     fn document(&self, report: &Report) -> Document {
         Document::Retention(
-            GroupRetention::new(&self.group, self.retention, report.undo.clone()).with_expiry(self.expiry),
+            GroupRetention::new(&self.group, self.retention, report.unattended_undo())
+                .with_expiry(self.expiry),
         )
     }
 

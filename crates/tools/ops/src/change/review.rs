@@ -1,7 +1,8 @@
 //! Checks what the consumers get after a change of Kafka's groups.
 //!
 //! One wave asks for everything around the plans, for all groups together. The rest needs the cluster only in
-//! rare cases, such as a subscribed topic in which no group has an offset.
+//! rare cases, such as a subscribed topic in which no group has an offset. The remarks then follow from those
+//! answers, without a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
@@ -19,11 +20,11 @@ use milepost_model::Timestamp;
 use super::cover::{self, Cover, Gaps};
 use super::gathering::Reads;
 use super::groups::{GroupChange, changed};
-use super::outlook::{self, Expiries, Facts};
+use super::outlook::{self, Expiries, Facts, Outlook};
 use super::steps::Intent;
 use super::stopped::StoppedGroups;
 use super::verdict::{Evidence, Judged, Named};
-use super::{expiry, group_warnings, kept, outside};
+use super::{expiry, kept, outside};
 use crate::log::Kind;
 use crate::recorded::reading;
 use crate::{Code, Error, Session};
@@ -152,9 +153,80 @@ fn takes_all_topics(intent: &Intent<'_>) -> bool {
         && matches!(intent.kind, Reset | Copy | Import | Restore | Undo | Undelete | Retention)
 }
 
+/// All that the remarks about some plans rest on. Each list has an entry for each plan.
+struct Answers {
+    groups: Vec<GroupFacts>,
+    readings: Vec<Reading>,
+    topics: Vec<BTreeSet<String>>,
+    gaps: Vec<Gaps>,
+    holds: BTreeMap<String, Hold>,
+    expiries: BTreeMap<String, Expiries>,
+    expiring_until: Option<BTreeMap<String, Timestamp>>,
+    /// For how long the change promises to keep the place of each group.
+    promises_ms: Vec<Option<i64>>,
+    record_retentions_ms: BTreeMap<String, i64>,
+    stateful_applications: BTreeSet<String>,
+    producer: Option<String>,
+    evidence: Evidence,
+}
+
+impl Answers {
+    /// Returns the verdict of each move forward, and the other remarks about the plans.
+    fn judge(mut self, plans: &mut [OffsetPlan], intent: &Intent<'_>) -> (Vec<Judged>, Outlook) {
+        let mut moves = Vec::new();
+        let mut all = Outlook::default();
+        if !intent.options.is_like_kafka {
+            all.refusals.extend(cover::missing_targets(plans, intent));
+        }
+
+        for (index, plan) in plans.iter_mut().enumerate() {
+            let group = &self.groups[index];
+            if let Some(named) = intent.named {
+                plan.is_protected = self.holds.contains_key(&plan.group);
+                moves.extend(self.evidence.judge(plan, group, named));
+            }
+
+            let mut topics = std::mem::take(&mut self.topics[index]);
+            topics.extend(intent.options.topics.iter().map(|filter| filter.topic.clone()));
+            let mut outlook = outlook::check(&Facts {
+                plan: Some(plan),
+                topics,
+                is_undo: intent.undoes.is_some(),
+                may_have_state: self.stateful_applications.contains(&plan.group),
+                reading: &self.readings[index],
+                hold: self.holds.get(&plan.group),
+                expiries: self.expiries.remove(&plan.group).unwrap_or_default(),
+                promised_ms: self.promises_ms[index],
+                record_retentions_ms: &self.record_retentions_ms,
+                expiring_until: self.expiring_until.as_ref(),
+                producer: self.producer.take(),
+                ..Facts::new(intent.kind, group)
+            });
+            if intent.begin.is_none() && !self.gaps[index].partitions().is_empty() {
+                // The refusal has named these partitions.
+                outlook
+                    .warnings
+                    .retain(|warning| !matches!(warning.code, Code::NoOffset | Code::UnsafeStart));
+            }
+            all.warnings.append(&mut outlook.warnings);
+            all.refusals.append(&mut outlook.refusals);
+        }
+        (moves, all)
+    }
+}
+
 impl GroupChange {
     /// Completes each plan, and reports the result of its check. Returns the verdict of each move forward.
     pub(super) fn check(&mut self, intent: &Intent<'_>) -> Result<Vec<Judged>, Error> {
+        let answers = self.complete_plans(intent)?;
+        let (moves, outlook) = answers.judge(&mut self.plans, intent);
+        outlook.report(&self.session);
+        self.refusals.extend(outlook.refusals);
+        Ok(moves)
+    }
+
+    /// Asks the cluster about the plans, and gives them their epochs, missing offsets and retention times.
+    fn complete_plans(&mut self, intent: &Intent<'_>) -> Result<Answers, Error> {
         let mut groups = self.groups_of_plans()?;
         let question = Question {
             session: &self.session,
@@ -176,69 +248,44 @@ impl GroupChange {
         self.record_times.note_records(completion.stamps());
         evidence.history = self.history.take().or(evidence.history);
 
-        let topics_by_plan = self.add_partitions(intent, &mut groups, &readings)?;
-        let gaps = self.cover(intent, &groups, &readings, &topics_by_plan, &holds)?;
-        let mut moves = Vec::new();
-        if let Some(named) = intent.named {
-            for (plan, group) in self.plans.iter_mut().zip(&groups) {
-                plan.is_protected = holds.contains_key(&plan.group);
-                moves.extend(evidence.judge(plan, group, named));
-            }
-        }
-        for plan in &self.plans {
-            group_warnings::report_clamped(&self.session, plan, intent.kind);
-        }
-        if !intent.options.is_like_kafka {
-            self.refusals.extend(cover::missing_targets(&self.plans, intent));
-        }
-        let mut expiries = self.settle(&groups, stopped)?;
-        super::unfinished::note(&self.session, self.cluster_id.as_deref(), intent.kind, &self.plans);
+        let topics = self.add_partitions(intent, &mut groups, &readings)?;
+        let gaps = self.cover(intent, &groups, &readings, &topics, &holds)?;
+        let expiries = self.settle(&groups, stopped)?;
+        let Self { session, cluster, plans, retention, .. } = self;
+        super::unfinished::note(session, self.cluster_id.as_deref(), intent.kind, plans);
 
-        let mut record_retentions_ms = None;
-        let mut notes = Vec::new();
-        for (index, (plan, topics)) in self.plans.iter().zip(&topics_by_plan).enumerate() {
-            let mut facts = Facts::new(intent.kind, &groups[index], self.session.cluster_flags());
-            facts.plan = Some(plan);
-            facts.reading = &readings[index];
-            facts.takes_all_topics = takes_all_topics(intent);
-            facts.topics.clone_from(topics);
-            facts.topics.extend(intent.options.topics.iter().map(|filter| filter.topic.clone()));
-            facts.expiring_until = expiring_until.as_ref();
-            facts.hold = holds.get(&plan.group);
-            facts.expiries = expiries.remove(&plan.group).unwrap_or_default();
-
-            if let Some(retention) = self.retention {
-                facts.promised_ms = retention.own.map(kept::to_ms);
-            } else if plan.is_renewal() {
-                facts.promised_ms = facts.expiries.retention_ms;
-            }
-            if facts.promised_ms.is_some() {
-                if record_retentions_ms.is_none() {
-                    let topics = topics_by_plan.iter().flatten().chain(&facts.topics).cloned().collect();
-                    record_retentions_ms = Some(outlook::gather::record_retentions_ms(
-                        &self.session,
-                        &mut self.cluster,
-                        &topics,
-                    )?);
-                }
-                facts.record_retentions_ms = record_retentions_ms.clone().unwrap_or_default();
-                facts.record_retentions_ms.retain(|topic, _| facts.topics.contains(topic));
-            }
-            if let (Kind::Skip, [planned]) = (intent.kind, &plan.moves[..]) {
-                facts.producer = outlook::gather::producer(&mut self.cluster, planned);
-            }
-
-            let mut outlook = outlook::check(&facts);
-            if intent.begin.is_none() && !gaps[index].partitions().is_empty() {
-                // The refusal has named these partitions.
-                outlook.warnings.retain(|warning| warning.code != Code::NoOffset);
-            }
-            notes.append(&mut outlook.notes);
-            outlook.report(&self.session);
-            self.refusals.extend(outlook.refusals);
+        let promise_ms = |plan: &OffsetPlan| match retention {
+            Some(retention) => retention.own.map(kept::to_ms),
+            None if plan.is_renewal() => expiries.get(&plan.group)?.retention_ms,
+            None => None,
+        };
+        let promises_ms: Vec<_> = plans.iter().map(promise_ms).collect();
+        let mut record_retentions_ms = BTreeMap::new();
+        if promises_ms.iter().any(Option::is_some) {
+            let all_topics = topics.iter().flatten().cloned().collect();
+            record_retentions_ms = outlook::gather::record_retentions_ms(session, cluster, &all_topics)?;
         }
-        self.session.note_few(&notes);
-        Ok(moves)
+        let mut producer = None;
+        if let (Kind::Skip, [plan]) = (intent.kind, &plans[..])
+            && let [planned] = &plan.moves[..]
+        {
+            producer = outlook::gather::producer(cluster, planned);
+        }
+        let stateful_applications = outlook::gather::stateful_applications(cluster, plans, &groups)?;
+        Ok(Answers {
+            groups,
+            readings,
+            topics,
+            gaps,
+            holds,
+            expiries,
+            expiring_until,
+            promises_ms,
+            record_retentions_ms,
+            stateful_applications,
+            producer,
+            evidence,
+        })
     }
 
     /// Returns the group of each plan.

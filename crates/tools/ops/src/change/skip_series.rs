@@ -232,12 +232,13 @@ impl SkipSeries {
                 }
             };
 
-            let row = self.row_in(&mut outcome.document.change).filter(|row| row.result.is_some());
-            match row {
-                Some(row) if outcome.state != State::Unchanged => self.last_result = Some(row.clone()),
+            if outcome.state == State::Unchanged || outcome.subjects.is_empty() {
                 // The cluster has refused the move, or the group has passed the record during the pause.
-                _ => self.put_back(first)?,
+                self.put_back(first)?;
+            } else {
+                self.last_result = self.row_in(&mut outcome.document.change).cloned();
             }
+            self.is_overwritten = outcome.report.is_unsettled;
             self.first.session.fail(outcome.report.errors)?;
         }
         Ok(())
@@ -246,12 +247,6 @@ impl SkipSeries {
     fn row_in<'a>(&self, document: &'a mut Document) -> Option<&'a mut Partition> {
         let Document::Offsets(change) = document else { return None };
         change.groups.first_mut()?.partitions.iter_mut().find(|row| row.is_for(&self.partition))
-    }
-
-    /// Whether the first move is written, and no consumer has overwritten it.
-    fn is_first_done(&self) -> bool {
-        let mut document = self.first.document(&Report::default());
-        self.row_in(&mut document).is_some_and(|row| row.result == Some(Written::Ok))
     }
 }
 
@@ -360,8 +355,8 @@ impl Steps for SkipSeries {
 
     fn follow(&mut self, operation: &Operation) {
         self.first.follow(operation);
-        if self.is_first_done() {
-            self.failure = self.skip_the_others(operation).err();
+        if self.first.state() == State::Done {
+            self.failure = self.skip_the_others(operation).err().map(Error::after_write);
         } else if self.first.state() == State::Unchanged {
             self.failure = self.put_back(operation).err();
         }
@@ -387,5 +382,6 @@ impl Steps for SkipSeries {
             report.errors.push(Error::Failed(message));
         }
         report.errors.extend(self.failure.take());
+        report.is_unsettled = self.is_overwritten;
     }
 }

@@ -69,18 +69,10 @@ pub enum Notice {
     Keeper(String),
 }
 
-impl Notice {
-    /// Returns an undo without its `--yes`. It may run much later, so a person should read its plan.
-    #[must_use]
-    pub fn for_people(undo: &str) -> &str {
-        undo.strip_suffix(" --yes").unwrap_or(undo)
-    }
-}
-
 impl std::fmt::Display for Notice {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Undo { command, .. } => write!(f, "undo: {}", Self::for_people(command)),
+            Self::Undo { command, .. } => write!(f, "undo: {command}"),
             Self::Keeper(command) => {
                 write!(f, "release the keeper when you no longer need the undo: {command}")
             }
@@ -97,7 +89,7 @@ pub struct Report {
     pub records: Option<PathBuf>,
     /// The command that sends the good ones among the passed records to a topic.
     pub resend: Option<String>,
-    /// The command that restores the positions.
+    /// The command that restores the positions. It may run much later, so it lets a person read its plan.
     pub undo: Option<String>,
     /// The command that finishes an incomplete move.
     pub finish: Option<String>,
@@ -109,8 +101,17 @@ pub struct Report {
     pub notes: Vec<String>,
     /// The warnings that have come up since the plan.
     pub warnings: Vec<Remark>,
+    /// Whether positions were written, but have not held or are incomplete. A repeat may then move twice.
+    pub is_unsettled: bool,
     /// Why the change has failed, wholly or in part. The last error decides the kind of the failure.
     pub errors: Vec<Error>,
+}
+
+impl Report {
+    /// Returns the command with which a script restores the positions.
+    pub(super) fn unattended_undo(&self) -> Option<String> {
+        Some(format!("{} --yes", self.undo.as_ref()?))
+    }
 }
 
 /// What is saved before a change.
@@ -168,6 +169,11 @@ pub(super) trait Steps: Send {
 
     /// Whether the change can cost neither a position nor a record.
     fn is_harmless(&self) -> bool {
+        false
+    }
+
+    /// Whether a plan without a write has found the positions at their targets.
+    fn is_at_target(&self) -> bool {
         false
     }
 

@@ -347,13 +347,9 @@ fn without_a_folder_only_a_change_without_a_snapshot_goes_on() {
 }
 
 #[test]
-fn a_reader_that_would_skip_is_refused_or_left_alone_on_request() {
+fn a_reader_that_would_skip_is_left_alone_on_request() {
     let mut bench = Bench::new();
     lock(&bench.world).positions.insert("b".to_owned(), 30);
-    bench.options.is_strict = true;
-    let refused = bench.run(reset(&["a", "b"], 20));
-    assert!(matches!(refused, Err(Error::Refused(Remark { code: Code::Strict, .. }))), "{refused:?}");
-
     bench.options.only_back = true;
     bench.succeed(reset(&["a", "b"], 20));
     assert_eq!(bench.positions(), [10, 20]);

@@ -4,19 +4,32 @@ use serde::Serialize;
 
 use super::VERSION;
 
-/// How far a group has come towards the ends that its logs had when the command began.
+/// How far some groups have come by the end of a wait.
 #[derive(Debug, Serialize, schemars::JsonSchema)]
 pub struct GroupWait {
     /// Version of the document.
     version: u32,
-    /// Group id.
+    /// Group id. Of several groups, one with the worst result.
     pub group: String,
-    /// The worst result among the partitions. Only `caught-up` gives the exit code 0.
+    /// The worst result. Only `caught-up` and `empty` give the exit code 0.
     pub result: Progress,
     /// For how long the command has waited.
     pub waited_ms: i64,
-    /// The partitions that the group reads.
+    /// All groups, by name.
+    pub groups: Vec<Group>,
+    /// The partitions that they read; none with `--until empty`.
     pub partitions: Vec<Partition>,
+}
+
+/// A group.
+#[derive(Debug, Serialize, schemars::JsonSchema)]
+pub struct Group {
+    /// Group id.
+    pub group: String,
+    /// The number of its members at the end.
+    pub members: usize,
+    /// The worst result among its partitions, or with `--until empty` whether it has members.
+    pub result: Progress,
 }
 
 /// How far a group has come.
@@ -29,11 +42,17 @@ pub enum Progress {
     Behind,
     /// It has passed some of them without reading them, or may have.
     Skipped,
+    /// It has no members.
+    Empty,
+    /// It still has members.
+    HasMembers,
 }
 
 /// A partition.
 #[derive(Debug, Serialize, schemars::JsonSchema)]
 pub struct Partition {
+    /// Group id.
+    pub group: String,
     /// Topic name.
     pub topic: String,
     /// Partition number.
@@ -51,9 +70,11 @@ pub struct Partition {
 }
 
 impl GroupWait {
-    pub(crate) fn new(group: &str, waited_ms: i64, partitions: Vec<Partition>) -> Self {
-        let result = partitions.iter().map(|partition| partition.result).max().unwrap_or(Progress::CaughtUp);
-        Self { version: VERSION, group: group.to_owned(), result, waited_ms, partitions }
+    pub(crate) fn new(groups: Vec<Group>, partitions: Vec<Partition>, waited_ms: i64) -> Self {
+        let worst = groups.iter().max_by_key(|group| group.result);
+        let (group, result) =
+            worst.map_or((String::new(), Progress::CaughtUp), |worst| (worst.group.clone(), worst.result));
+        Self { version: VERSION, group, result, waited_ms, groups, partitions }
     }
 }
 
@@ -64,6 +85,8 @@ impl Progress {
             Self::CaughtUp => "caught-up",
             Self::Behind => "behind",
             Self::Skipped => "skipped",
+            Self::Empty => "empty",
+            Self::HasMembers => "has-members",
         }
     }
 }

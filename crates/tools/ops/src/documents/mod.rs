@@ -21,6 +21,7 @@ pub mod plan;
 pub mod positions;
 pub mod rebalances;
 pub mod record;
+pub mod result_words;
 pub mod snapshots;
 pub mod status;
 pub mod trace;

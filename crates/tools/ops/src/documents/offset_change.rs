@@ -301,7 +301,8 @@ impl Group {
     /// Whether consumers can miss records that `skipped` does not count. `warnings` are those of the plan.
     pub fn may_skip_more(&self, warnings: &[Remark]) -> bool {
         let deletes_offset = self.partitions.iter().any(|partition| partition.change == Change::Deletes);
-        let has_unsure_start = warnings.iter().any(|warning| warning.code == Code::NoOffset);
+        let has_unsure_start =
+            warnings.iter().any(|warning| matches!(warning.code, Code::NoOffset | Code::UnsafeStart));
         self.may_skip || deletes_offset || has_unsure_start
     }
 

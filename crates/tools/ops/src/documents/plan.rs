@@ -34,11 +34,10 @@ pub struct Remark {
     code: Code,
     /// What is wrong, in words.
     message: String,
-    /// Whether it is about a possible loss, which `--strict` does not accept.
-    may_lose_records: bool,
     /// Whether a change with `--yes` needs `--accept` with this code.
     needs_consent: bool,
-    /// What to do: the name of a flag, such as `live` or `only-back`, or else `command` or `manual`.
+    /// What to do: the name of a flag, such as `live` or `only-back`, or else `create`, `command` or
+    /// `manual`. A note has `none`.
     remedy: &'static str,
     /// The value of that flag, the command, or the advice in words; null if there is none.
     remedy_value: Option<String>,
@@ -49,7 +48,6 @@ impl From<&crate::Remark> for Remark {
         Self {
             code: remark.code,
             message: remark.message.clone(),
-            may_lose_records: remark.may_lose_records(),
             needs_consent: remark.needs_consent(),
             remedy: remark.remedy.kind(),
             remedy_value: remark.remedy.value().map(str::to_owned),

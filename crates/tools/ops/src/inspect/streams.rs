@@ -1,4 +1,4 @@
-//! Finds the Kafka Streams applications that more partitions of their input would break.
+//! Finds the Kafka Streams applications that a rewind, or more partitions of their input, would break.
 //!
 //! Kafka Streams gives its repartition and changelog topics as many partitions as their input has. If the two
 //! numbers differ later, the application stops at each start.
@@ -9,10 +9,28 @@ use milepost_client::{ClientError, Cluster, topics};
 use milepost_history::is_repartition_topic;
 use milepost_kafka_admin::collect;
 use milepost_kafka_admin::shown_name;
+use milepost_kafka_admin::snapshot::may_hide_topics;
 
 use crate::select::Selection;
 
-const INTERNAL_SUFFIXES: [&str; 2] = ["-repartition", "-changelog"];
+const CHANGELOG_SUFFIX: &str = "-changelog";
+const INTERNAL_SUFFIXES: [&str; 2] = ["-repartition", CHANGELOG_SUFFIX];
+
+/// Returns those of these applications that have a changelog topic, or may have one that this user cannot
+/// see.
+pub(crate) fn may_have_state(
+    cluster: &mut Cluster,
+    mut applications: BTreeSet<String>,
+) -> Result<BTreeSet<String>, ClientError> {
+    if applications.is_empty() || may_hide_topics(cluster)? {
+        return Ok(applications);
+    }
+    let topics = topics::list(cluster)?;
+    let changelogs = topics.iter().filter(|topic| topic.name.ends_with(CHANGELOG_SUFFIX));
+    let owners: BTreeSet<&str> = changelogs.flat_map(|topic| possible_owners(&topic.name)).collect();
+    applications.retain(|application| owners.contains(application.as_str()));
+    Ok(applications)
+}
 
 /// Returns the applications with internal topics that read a topic, each with a sentence about its failure.
 ///

@@ -9,7 +9,7 @@ mod legacy;
 mod operation;
 mod outline;
 pub(crate) mod recorded;
-pub(crate) mod skip_series;
+pub(crate) mod series;
 
 use std::collections::BTreeSet;
 use std::fs;

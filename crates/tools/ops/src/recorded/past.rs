@@ -117,7 +117,7 @@ pub(crate) fn require_last_event(found: &Found, group: &str) -> Result<(), Error
         return Ok(());
     }
     Err(Error::Failed(format!(
-        "{}: nothing was changed, because the server's history may lack the last change; try again in a moment",
+        "{}: the server's history may lack the last change; try again in a moment",
         shown_name(group)
     )))
 }

@@ -17,9 +17,9 @@ use milepost_model::{Offset, Timestamp};
 use super::past;
 use crate::error::Error;
 use crate::log::events::{self, Causes};
-use crate::log::{CORRUPT_BATCH_EXTENSION, Kind, Operation, skip_series};
+use crate::log::{CORRUPT_BATCH_EXTENSION, Kind, Operation, series};
 use crate::session::Session;
-use crate::{Code, Remark, Remedy};
+use crate::{Code, Remark};
 
 /// Skips expire some days after they happen. If they are judged at the beginning of time, none has expired.
 const ANY_AGE: Timestamp = Timestamp(0);
@@ -87,7 +87,7 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
     let mut chosen = query.choose(candidates, unconfirmed);
     // A skip of several records is one command, with an event for each record.
     if let ([last], None) = (&chosen[..], query.event) {
-        let steps = skip_series::earlier_steps(session, &causes, &timelines[last.partition], last.event);
+        let steps = series::earlier_steps(session, &causes, &timelines[last.partition], last.event);
         let is_earlier = |skip: &&Skip<'_>| steps.iter().any(|step| std::ptr::eq(step.event, skip.event));
         chosen.splice(..0, all.iter().filter(is_earlier).cloned());
     }
@@ -123,10 +123,10 @@ pub fn find(session: &Session, cluster: &mut Cluster, query: &Query<'_>) -> Resu
             skipped.leave_out(&partition, &bad);
         } else if skipped.contains(&partition, bad.end.plus(-1)) {
             let message = format!(
-                "{partition}: these records include offset {}, which `group skip` has named; a consumer may fail on it again",
+                "{partition}: these records include offset {}, which `group skip` has named, and --without-bad-record would leave out",
                 bad.start
             );
-            session.warn(Remark::new(Code::BadRecord, message, Remedy::WithoutBadRecord));
+            session.warn(Remark::note(Code::BadRecord, message));
         }
     }
     if query.without_bad_record && skipped.ranges.is_empty() && skipped.missing.is_empty() {

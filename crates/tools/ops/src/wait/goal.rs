@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use milepost_client::{ClientError, Cluster, TopicPartition, record_counts};
-use milepost_history::is_repartition_topic;
-use milepost_kafka_admin::collect::{self, Needs};
+use milepost_kafka_admin::collect::Gathered;
 use milepost_kafka_admin::{GroupFacts, LogFacts, PartitionFacts, Position, TopicFilter, gather, shown_name};
 use milepost_model::{Offset, TopicId};
 
@@ -21,44 +20,27 @@ pub(super) struct Goal {
     /// The committed offset at the last poll.
     pub(super) position: Option<Offset>,
     /// The start of the log when the wait began.
-    pub(super) log_start: Offset,
+    log_start: Offset,
     /// The end of the log when the wait began.
     pub(super) end: Offset,
-    /// The lowest offset after the log's start to which `auto.offset.reset=latest` may take a consumer.
-    latest: Offset,
-    /// Kafka Streams deletes the records of a repartition topic before its commit shows.
-    pub(super) is_repartition: bool,
     /// From here to the end, the log is known to have no record.
-    pub(super) records_end: Offset,
+    records_end: Offset,
     /// Whether a record was seen just before `records_end`. An open transaction hides its records.
     is_last_record_known: bool,
     pub(super) topic_id: Option<TopicId>,
-    /// The offsets that the group has passed between two polls without a consumer, with the evidence.
-    pub(super) doubts: Vec<(Range<Offset>, &'static str)>,
-    /// Offsets that the group has passed between two polls, and that the log no longer had at the second.
-    pub(super) deleted: Option<Range<Offset>>,
-    /// The offsets that one commit has passed on its way from before the log's start to `latest`.
-    pub(super) jump: Option<Range<Offset>>,
 }
 
 impl Goal {
     fn new(first: Option<Offset>, log: &LogFacts, topic_id: Option<TopicId>) -> Self {
         let end = log.end.offset;
-        // For a consumer with `read_committed`, the log ends at the first open transaction.
-        let stable_end = log.stable_end.filter(|stable_end| *stable_end > log.start.offset);
         Self {
             first,
             position: first,
             log_start: log.start.offset,
             end,
-            latest: stable_end.unwrap_or(end),
-            is_repartition: false,
             records_end: end,
             is_last_record_known: false,
             topic_id,
-            doubts: Vec::new(),
-            deleted: None,
-            jump: None,
         }
     }
 
@@ -67,106 +49,62 @@ impl Goal {
         self.next_to_read(self.first)..self.end
     }
 
-    /// The offsets that the group has still to commit.
-    fn ahead(&self) -> Range<Offset> {
-        self.next_to_read(self.position)..self.records_end
-    }
-
+    /// How many offsets the group has still to commit.
     pub(super) fn remaining(&self) -> i64 {
-        let ahead = self.ahead();
-        (ahead.end.0 - ahead.start.0).max(0)
+        (self.records_end.0 - self.next_to_read(self.position).0).max(0)
     }
 
     fn next_to_read(&self, committed: Option<Offset>) -> Offset {
         committed.unwrap_or(self.log_start).max(self.log_start)
     }
-
-    /// Returns the offsets ahead of the group that a log with this start has lost.
-    pub(super) fn deleted_before(&self, log_start: Offset) -> Option<Range<Offset>> {
-        let deleted = self.next_to_read(self.position)..log_start.min(self.records_end);
-        (!deleted.is_empty()).then_some(deleted)
-    }
-
-    /// Takes the offset of the next poll. `doubt` says why no consumer may have committed since the last one.
-    pub(super) fn see(&mut self, committed: Option<Offset>, doubt: Option<&'static str>) {
-        let from = self.next_to_read(self.position);
-        let to = self.next_to_read(committed);
-        let has_lost_offset = self.first.is_some() && self.position.is_none();
-        let doubt = if has_lost_offset { Some("the loss of its offset") } else { doubt };
-        let was_outside_log = self.position.is_some_and(|position| position < self.log_start);
-        if was_outside_log && !self.is_repartition && from < self.latest && to >= self.latest {
-            self.jump = Some(from..to.min(self.end));
-        }
-        self.position = committed;
-
-        // After an undo, the group passes these offsets anew.
-        if to < from && committed.is_some() {
-            self.jump.take_if(|offsets| to <= offsets.start);
-            self.doubts.retain_mut(|(offsets, _)| {
-                offsets.end = offsets.end.min(to);
-                !offsets.is_empty()
-            });
-        }
-        let passed = from..to.min(self.end);
-        if passed.is_empty() {
-            return;
-        }
-        let Some(doubt) = doubt else { return };
-        // A consumer with `assign()` may commit at each poll, so ranges are joined to keep them few.
-        match self.doubts.last_mut() {
-            Some((last, _)) if last.end == passed.start => last.end = passed.end,
-            _ => self.doubts.push((passed, doubt)),
-        }
-    }
 }
 
-/// Returns the group, and its goals in the partitions of `topics`, or else in all that it reads.
+/// Returns the goals of each group in the partitions of `topics`, or else in all that it reads.
 pub(super) fn find(
     session: &Session,
     cluster: &mut Cluster,
-    name: &str,
+    gathered: &mut Gathered,
+    mut groups: Vec<GroupFacts>,
     topics: &[TopicFilter],
-) -> Result<(GroupFacts, Goals), Error> {
-    let named: BTreeSet<String> = topics.iter().map(|filter| filter.topic.clone()).collect();
-    cluster.locate(&[name], &Vec::from_iter(named.iter().map(String::as_str)))?;
-    let gathered = collect::gather(cluster, &Needs { groups: &[name], topics: named, time: None })?;
-    let group = gathered.group(name).clone();
-    session.fail(Vec::from_iter(group.keeps_no_offsets().or_else(|| group.unknown.clone())))?;
-
-    let mut logs = BTreeMap::new();
-    if topics.is_empty() {
-        for facts in read_partitions(session, cluster, &group)? {
-            logs.insert(facts.partition, facts.log?);
-        }
-    } else {
-        for partition in gather::scope_in(&gathered.metadata, topics)? {
-            let log = gathered.log(&partition)?;
-            logs.insert(partition, log);
-        }
+) -> Result<Vec<Goals>, Error> {
+    for group in &groups {
+        session.fail(Vec::from_iter(group.keeps_no_offsets().or_else(|| group.unknown.clone())))?;
     }
-    if logs.is_empty() {
+    if topics.is_empty() {
+        add_quiet_topics(session, cluster, gathered, &mut groups)?;
+    }
+    groups.iter().map(|group| goals_of(gathered, group, topics)).collect()
+}
+
+fn goals_of(gathered: &Gathered, group: &GroupFacts, topics: &[TopicFilter]) -> Result<Goals, Error> {
+    let by_partition: BTreeMap<_, _> =
+        group.partitions.iter().map(|facts| (&facts.partition, facts)).collect();
+    let partitions: BTreeSet<TopicPartition> = if topics.is_empty() {
+        by_partition.keys().copied().cloned().collect()
+    } else {
+        gather::scope_in(&gathered.metadata, topics)?.into_iter().collect()
+    };
+    if partitions.is_empty() {
         let why = if group.absence().is_some() { "does not exist" } else { "reads no topic yet" };
-        let group = shown_name(name);
         return Err(Error::Failed(format!(
-            "{group}: the group {why}; to wait for it anyway, name its topics with --topic"
+            "{}: the group {why}; to wait for it anyway, name its topics with --topic",
+            shown_name(&group.group)
         )));
     }
 
-    let by_partition: BTreeMap<_, _> =
-        group.partitions.iter().map(|facts| (&facts.partition, facts)).collect();
     let mut goals = Goals::new();
-    for (partition, log) in logs {
-        let facts = by_partition.get(&partition);
-        let first = match facts {
-            Some(facts) => usable_offset(name, facts, &log)?,
-            None => None,
-        };
+    for partition in partitions {
         let topic_id = gathered.metadata.topic(&partition.topic).and_then(|topic| topic.id);
-        let is_repartition = is_repartition_topic(name, &partition.topic);
-        goals.insert(partition, Goal { is_repartition, ..Goal::new(first, &log, topic_id) });
+        let goal = match by_partition.get(&partition) {
+            Some(facts) => {
+                let log = facts.log.clone()?;
+                Goal::new(usable_offset(&group.group, facts, &log)?, &log, topic_id)
+            }
+            None => Goal::new(None, &gathered.log(&partition)?, topic_id),
+        };
+        goals.insert(partition, goal);
     }
-    cluster.stop_reusing_metadata();
-    Ok((group, goals))
+    Ok(goals)
 }
 
 /// Moves each `records_end` back over markers and aborted records, unless the last record is known. A known
@@ -174,7 +112,10 @@ pub(super) fn find(
 ///
 /// All partitions search together. Each looks at a span of offsets before its `records_end`, which doubles
 /// if it has no record and halves otherwise. The search ends at a single offset that is not empty.
-pub(super) fn find_last_records(cluster: &mut Cluster, goals: &mut Goals) -> Result<(), ClientError> {
+pub(super) fn find_last_records<'a>(
+    cluster: &mut Cluster,
+    goals: impl Iterator<Item = (&'a TopicPartition, &'a mut Goal)>,
+) -> Result<(), ClientError> {
     let mut searches = Vec::new();
     for (partition, goal) in goals {
         if !goal.is_last_record_known && goal.remaining() > 0 {
@@ -219,19 +160,25 @@ impl Search<'_> {
     }
 }
 
-/// Returns all partitions of the group's topics, also of those where it has not committed yet. A job with
-/// `assign()` has no offset in a partition until it reads there, and the wait must not end before that.
-fn read_partitions(
+/// Gives the groups the partitions of the subscribed topics in which they have not committed yet.
+fn add_quiet_topics(
     session: &Session,
     cluster: &mut Cluster,
-    group: &GroupFacts,
-) -> Result<Vec<PartitionFacts>, Error> {
+    gathered: &mut Gathered,
+    groups: &mut [GroupFacts],
+) -> Result<(), Error> {
     let takes_all_topics = true;
-    let reading = reading::find(session, cluster, std::slice::from_ref(group), takes_all_topics)?.remove(0);
-    let mut partitions = group.partitions.clone();
-    let quiet_topics = reading.quiet_topics(group.topics().into_iter());
-    partitions.extend(collect::without_offsets(cluster, &quiet_topics)?);
-    Ok(partitions)
+    let readings = reading::find(session, cluster, groups, takes_all_topics)?;
+    let mut quiet_topics: Vec<BTreeSet<String>> = Vec::new();
+    for (group, reading) in groups.iter().zip(&readings) {
+        quiet_topics.push(reading.quiet_topics(group.topics().into_iter()).into_iter().collect());
+    }
+
+    gathered.add_topics(cluster, quiet_topics.iter().flatten().map(String::as_str))?;
+    for (group, topics) in groups.iter_mut().zip(&quiet_topics) {
+        gathered.add_partitions_to(group, topics);
+    }
+    Ok(())
 }
 
 /// Returns the committed offset. It fails if the group cannot get from there to the end by reading.

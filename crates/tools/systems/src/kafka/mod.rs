@@ -57,7 +57,9 @@ pub fn problem(reason: impl Into<Reason>) -> Problem {
         milepost_kafka_admin::Cause::Unreachable => Cause::Unreachable,
         milepost_kafka_admin::Cause::Incomplete => Cause::CutShort,
         milepost_kafka_admin::Cause::Refused(code) if code.ends_with("AUTHORIZATION_FAILED") => Cause::Denied,
-        milepost_kafka_admin::Cause::Refused(_) | milepost_kafka_admin::Cause::Other => Cause::Other,
+        milepost_kafka_admin::Cause::Refused(_)
+        | milepost_kafka_admin::Cause::NoOrigin
+        | milepost_kafka_admin::Cause::Other => Cause::Other,
     };
     Problem { cause, message }
 }

@@ -8,14 +8,17 @@ use std::time::Duration;
 use milepost_kafka_admin::plan::reset::Metadata;
 use milepost_kafka_admin::plan::{Deletion, Unchanged};
 use milepost_kafka_admin::{Target, TopicFilter};
-use milepost_ops::change::{self, Approval, Document, Notice, Options, Prepared, Request, Reset};
+use milepost_model::words::format_duration;
+use milepost_ops::change::{
+    self, Approval, Document, MissingMembers, Notice, Options, Prepared, Request, Reset,
+};
 use milepost_ops::select::Selection;
 use milepost_ops::{Code, Error, Remark, Session, quote};
 use milepost_positions::Consent;
 
 use super::setup::Subject;
 use super::{records, topics};
-use crate::change_request::{Begin, Delete};
+use crate::change_request::{Begin, BusyMembers, Delete};
 use crate::{Apply, Cause, Change, ChangeRequest, Grant, Problem, Reach};
 
 /// A person waits for the result, so the page watches a live move for less time than a command.
@@ -64,8 +67,10 @@ pub(super) fn plan(
     let on_click: Apply = Box::new(move |approval, on_snapshot| {
         let mut applied = Change { command, begins_at_start, ..Change::default() };
         let result = apply(&subject.session, prepared, approval, on_snapshot, &mut applied);
-        applied.is_outdated =
-            matches!(&result, Err(Error::Refused(refusal)) if refusal.code == Code::Outdated);
+        if let Err(Error::Refused(refusal)) = &result {
+            applied.is_outdated = refusal.code == Code::Outdated;
+            applied.remedies = vec![refusal.remedy.clone()];
+        }
         applied.error = result.err().map(|error| error.to_string());
         applied.notes = take_notes(&subject, &applied);
         applied
@@ -195,7 +200,7 @@ fn apply(
     let report = outcome.report;
     change.document = Some(outcome.document);
     change.snapshot = report.snapshot;
-    change.undo = report.undo.map(|undo| Notice::for_people(&undo).to_owned());
+    change.undo = report.undo;
     change.warnings = Remark::fold(&report.warnings);
     change.resend = report.resend;
 
@@ -301,7 +306,12 @@ fn ops_options(subject: &Subject, asked: &ChangeRequest, lanes: &[String]) -> Re
 
     options.begin = asked.begin.map(|Begin::Earliest| change::Begin::Earliest);
     if asked.is_live() {
-        options.live = Some(change::Live::new(Some(WATCH), change::MissingMembers::default()));
+        let missing_members = match asked.members {
+            None => MissingMembers::default(),
+            Some(BusyMembers::Wait) => MissingMembers::WaitFor(MissingMembers::LONG_WAIT),
+            Some(BusyMembers::Dead) => MissingMembers::AreDead,
+        };
+        options.live = Some(change::Live::new(Some(WATCH), missing_members));
     }
 
     for lane in lanes {
@@ -376,6 +386,13 @@ fn command_flags(subject: &Subject, asked: &ChangeRequest, lanes: &[String]) -> 
     }
     if asked.live {
         flags += " --live";
+    }
+    match asked.members {
+        Some(BusyMembers::Wait) if asked.is_live() => {
+            flags += &quote::flag("--wait-for-members", &format_duration(MissingMembers::LONG_WAIT));
+        }
+        Some(BusyMembers::Dead) if asked.is_live() => flags += " --assume-dead",
+        _ => {}
     }
     if asked.only_back && is_reset {
         flags += " --only-back";

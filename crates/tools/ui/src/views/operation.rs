@@ -8,6 +8,7 @@ use milepost_model::words::format_ms;
 use super::terms::Terms;
 use super::{Frame, Motion, change_heading, summary, words};
 use crate::ChangeRequest;
+use crate::change_request::BusyMembers;
 use crate::model::{Key, WatchedCluster};
 use crate::operations::Progress;
 use crate::query::Query;
@@ -21,7 +22,7 @@ pub(crate) fn page(
     cluster: &WatchedCluster,
     key: &Key,
     request: &ChangeRequest,
-    Progress { operation, is_running }: &Progress,
+    Progress { operation, is_running, has_busy_member }: &Progress,
 ) -> Markup {
     let terms = cluster.terms();
     let end = operation.result.as_ref().map(Summary::end);
@@ -33,6 +34,10 @@ pub(crate) fn page(
         None => "The change was interrupted",
     };
     let is_gone = operation.result.as_ref().is_some_and(|result| result.deleted_offsets.is_some());
+
+    let plan_with = |members| {
+        Query::for_change(key, ChangeRequest { members: Some(members), ..request.clone() }).link("plan")
+    };
 
     let content = html! {
         (change_heading(cluster, Some(key), &html! { (title) }))
@@ -60,6 +65,10 @@ pub(crate) fn page(
             @else { a.button.primary href=(Query::for_reader(key).link("reader")) { "Back to the " (terms.reader) } }
             @if !is_running {
                 @if let Some(snapshot) = &operation.snapshot { a.button href=(undo_link(cluster, key, request, snapshot)) { "Undo" } }
+                @if *has_busy_member {
+                    a.button href=(plan_with(BusyMembers::Wait)) { "Wait longer for the member" }
+                    a.button href=(plan_with(BusyMembers::Dead)) { "The member is dead" }
+                }
                 @if end != Some(End::Applied) { a.button href=(Query::for_change(key, request.clone()).link("plan")) { "Plan again" } }
             }
         }

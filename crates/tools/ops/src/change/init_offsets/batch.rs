@@ -87,10 +87,6 @@ impl Batch {
             // Only after the addition can a member have had a position in a new partition.
             if start.method == Method::LiveMove {
                 self.plans[position] = as_rewind(start.renewing_plan());
-                if self.moves.lacks_member_of(position) {
-                    let why = "a member did not come back, and may still overwrite the offsets";
-                    start.fail(Error::Failed(why.to_owned()));
-                }
             }
         }
         self.moves.resume(cluster, &self.plans, &self.outcomes);

@@ -138,12 +138,12 @@ impl TopicGrowth {
             );
         }
         if self.counts.added() > 0 {
-            self.session.note("the plan cannot list groups that you may not describe");
+            self.session.detail("the plan cannot list groups that you may not describe");
             let message = format!(
                 "about {}% of the keys move to another partition, so their records may be read out of order",
                 self.counts.moved_keys_percent()
             );
-            self.session.warn(Remark::manual(Code::OutOfOrder, message, "check that this is safe"));
+            self.session.warn(Remark::note(Code::OutOfOrder, message));
         }
         if let Some(names) = self.survey.names(|start| !start.rewound.is_empty()) {
             self.session.note(&format!(
@@ -154,7 +154,7 @@ impl TopicGrowth {
             let message = format!(
                 "the first records of the new partitions are deleted already, and {names} may have skipped them"
             );
-            self.session.warn(Remark::manual(Code::Expiring, message, "get them from their source"));
+            self.session.warn(Remark::note(Code::Expiring, message));
         }
         if let Some(names) = self.survey.names(|start| start.method != Method::Commit) {
             self.session
@@ -214,7 +214,7 @@ impl TopicGrowth {
                     batch.commit(&mut self.cluster, &mut self.survey.starts);
                     self.rewinds.push(batch);
                 }
-                Err(error) => self.fail_all(running, &error),
+                Err(error) => self.fail_all(running, &error.after_write()),
             }
         }
     }
@@ -230,8 +230,8 @@ impl TopicGrowth {
                 "{} has started during the change, and may skip records; to read them, run",
                 shown_name(&group.group)
             );
-            let remedy = reset_to_start(&self.session, &group.group, &self.scope.added, "");
-            self.session.warn(Remark::new(Code::NoOffset, message, remedy));
+            let remedy = reset_to_start(&self.session, &group.group, &self.scope.added);
+            self.session.warn(Remark::new(Code::Uninitialised, message, remedy));
         }
     }
 
@@ -298,7 +298,7 @@ impl Steps for TopicGrowth {
         if self.scope.live.is_none()
             && let Some(names) = self.survey.names(|start| start.method != Method::Commit)
         {
-            let message = format!("nothing was changed, because consumers run in {names} [NON_EMPTY_GROUP]");
+            let message = format!("consumers run in {names} [NON_EMPTY_GROUP]");
             refusals.push(Remark::new(Code::Running, message, Remedy::Live));
         }
         refusals
@@ -307,9 +307,7 @@ impl Steps for TopicGrowth {
     fn recheck(&mut self, _: bool) -> Result<(), Error> {
         let outdated = |name: &str, verb: &str| {
             let name = shown_name(name);
-            Err(Error::Failed(format!(
-                "nothing was changed: {name} has {verb} since the plan; run the command again"
-            )))
+            Err(Error::Failed(format!("{name} has {verb} since the plan; run the command again")))
         };
         // The topic may change during the wait. A change also fails the wait, and is the better explanation.
         let waited = self.wait_for_quota();
@@ -346,8 +344,7 @@ impl Steps for TopicGrowth {
         self.session.fail(self.survey.starts.iter().filter_map(GroupStart::error).collect::<Vec<_>>())?;
 
         let paused =
-            Batch::pause(&self.session, &mut self.cluster, &self.survey.starts, found, live, operation)
-                .inspect_err(|_| self.session.note("no partition was added"))?;
+            Batch::pause(&self.session, &mut self.cluster, &self.survey.starts, found, live, operation)?;
         self.begun = Some((operation.clone(), paused));
         Ok(())
     }

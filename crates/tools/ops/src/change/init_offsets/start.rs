@@ -190,11 +190,9 @@ impl GroupStart {
     }
 }
 
-/// Puts the name of a group before a message, unless the message begins with it.
+/// Says which group an error is about.
 pub(super) fn with_name(group: &str, message: &str) -> String {
-    let name = shown_name(group);
-    let has_name = message.strip_prefix(&*name).is_some_and(|rest| rest.starts_with([':', ' ']));
-    if has_name { message.to_owned() } else { format!("{name}: {message}") }
+    format!("cannot give {} its offsets: {message}", shown_name(group))
 }
 
 /// Returns the command that moves a group to the start of these partitions of one topic.
@@ -202,15 +200,11 @@ pub(super) fn reset_to_start(
     session: &Session,
     group: &str,
     partitions: &BTreeSet<TopicPartition>,
-    condition: &str,
 ) -> Remedy {
     let topic = partitions.first().map_or("", |first| &*first.topic);
     let numbers: Vec<String> = partitions.iter().map(|partition| partition.partition.0.to_string()).collect();
     let scope = quote::flag("--topic", &format!("{topic}:{}", numbers.join(",")));
-    let flags = format!(
-        "{scope}{condition} --live --begin-at earliest{}{}",
-        session.snapshots_flag(),
-        session.cluster_flags()
-    );
+    let flags =
+        format!("{scope} --live --begin-at earliest{}{}", session.snapshots_flag(), session.cluster_flags());
     Remedy::Command(quote::command("group reset", [group, "earliest"], &flags))
 }

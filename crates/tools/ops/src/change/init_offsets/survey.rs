@@ -11,7 +11,7 @@ use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::reading::Reading;
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason, counted, few, gather, shown_name};
 
-use super::start::{GroupStart, reset_to_start, with_name};
+use super::start::{GroupStart, with_name};
 use super::unconfirmed::Unconfirmed;
 use crate::change::live::{GROUPS_MAX, RunningGroup};
 use crate::change::request::Live;
@@ -23,7 +23,6 @@ use crate::recorded::reading;
 use crate::select::{Filter, Selection};
 use crate::{Code, Error, Remark, Session, quote};
 
-const SHARE: &str = "a share group, which has no committed offsets";
 const STREAMS: &str = "a Kafka Streams application, whose state depends on the number of partitions";
 const BY_SERVER: &str = "the server commits its starts";
 
@@ -133,25 +132,15 @@ impl Scope {
         group.partitions.iter().filter(|facts| *facts.partition.topic == *self.topic)
     }
 
-    /// Warns if a group lacks offsets, except in empty partitions that a member reads already.
-    fn warn_of_missing_offsets(&self, session: &Session, group: &GroupFacts) {
-        let missing: BTreeSet<TopicPartition> = self
-            .partitions(group)
-            .filter(|facts| {
-                facts.position == Position::Never && (facts.member.is_none() || has_records(facts))
-            })
-            .map(|facts| facts.partition.clone())
-            .collect();
-        if missing.is_empty() {
-            return;
+    /// Tells of the partitions with records in which a group has no offset.
+    fn note_missing_offsets(&self, session: &Session, group: &GroupFacts) {
+        let missing =
+            self.partitions(group).filter(|facts| facts.position == Position::Never && has_records(facts));
+        if let count @ 1.. = missing.count() {
+            let partitions = counted(count, "partition");
+            let message = format!("{} has no offset in {partitions} with records", shown_name(&group.group));
+            session.warn(Remark::note(Code::NoOffset, message));
         }
-        let message = format!(
-            "{} has no offset in {}, and may skip records there; to read them, run",
-            shown_name(&group.group),
-            counted(missing.len(), "partition")
-        );
-        let remedy = reset_to_start(session, &group.group, &missing, " --if-at invalid");
-        session.warn(Remark::new(Code::NoOffset, message, remedy));
     }
 
     /// Whether a group has an offset, an assignment or a subscription in the topic, or had one when an
@@ -233,13 +222,15 @@ impl Survey {
             } else if is_left_to_server {
                 survey.leave_out(name, BY_SERVER);
             } else if scope.is_added_by_others {
-                if reason_to_spare(scope, &group).is_none() {
-                    scope.warn_of_missing_offsets(session, &group);
+                if reason_to_spare(scope, &group).is_none() && group.elsewhere().is_none() {
+                    scope.note_missing_offsets(session, &group);
                 }
             } else if let Some(reason) = reason_to_spare(scope, &group) {
                 survey.spare(session, name, reason);
+            } else if group.elsewhere().is_some() {
+                survey.leave_out(name, "keeps its position outside Kafka");
             } else if partial_readers.contains(name) {
-                survey.spare(session, name, "never had members, and reads only some partitions");
+                survey.leave_out(name, "never had members, and reads only some partitions");
             } else {
                 needing_offsets.push(group);
             }
@@ -284,9 +275,11 @@ impl Survey {
     fn spare(&mut self, session: &Session, name: &str, reason: &str) {
         self.leave_out(name, reason);
         let message = format!("{} gets no offsets, and may skip records", shown_name(name));
-        // The other groups may not read the new partitions at all, or choose their start themselves.
-        let code = if [SHARE, STREAMS].contains(&reason) { Code::Uninitialised } else { Code::NoOffset };
-        session.warn(Remark::manual(code, message, "check where it starts in a new partition"));
+        session.warn(Remark::manual(
+            Code::Uninitialised,
+            message,
+            "check where it starts in a new partition",
+        ));
     }
 
     /// Refuses the whole change for a group that needs offsets and cannot get them, because nothing removes
@@ -337,8 +330,7 @@ impl Survey {
                 shown_name(&group.group),
                 scope.topic
             );
-            let remedy = format!("in that case, add{}", quote::flag("--exclude-group", &group.group));
-            session.warn(Remark::manual(Code::RepeatsFinished, message, remedy));
+            session.warn(Remark::note(Code::RepeatsFinished, message));
         }
         Some(start)
     }
@@ -372,16 +364,19 @@ impl Survey {
 
         for (start, plan) in self.starts.iter_mut().zip(plans) {
             start.plan = plan;
-            let (code, runs) = match committing.get(start.name()) {
-                Some(Outside::Committing(_)) => (Code::Uninitialised, "seems to run"),
-                Some(Outside::Unknown) => (Code::NoOffset, "may run"),
-                _ => continue,
-            };
-            let message = format!(
-                "{}: a consumer without membership {runs}, and ignores the offset if it finds a new partition first",
-                shown_name(start.name())
-            );
-            session.warn(Remark::manual(code, message, "stop it for this change"));
+            let name = shown_name(start.name());
+            let effect = "and ignores the offset if it finds a new partition first";
+            match committing.get(start.name()) {
+                Some(Outside::Committing(_)) => {
+                    let message = format!("{name}: a consumer without membership seems to run, {effect}");
+                    session.warn(Remark::manual(Code::Uninitialised, message, "stop it for this change"));
+                }
+                Some(Outside::Unknown) => {
+                    let message = format!("{name}: a consumer without membership may run, {effect}");
+                    session.warn(Remark::note(Code::CommitsUnknown, message));
+                }
+                _ => {}
+            }
         }
         Ok(())
     }
@@ -390,11 +385,9 @@ impl Survey {
 /// Returns why milepost must not commit for a group.
 fn reason_to_spare(scope: &Scope, group: &GroupFacts) -> Option<&'static str> {
     if group.is_share() {
-        Some(SHARE)
+        Some("a share group, which has no committed offsets")
     } else if group.is_streams() {
         Some(STREAMS)
-    } else if group.elsewhere().is_some() {
-        Some("keeps its position outside Kafka")
     } else if group.unknown.is_none() && !scope.is_reader(group) {
         Some("has no offsets, and does not show its topics just now")
     } else {

@@ -145,7 +145,7 @@ impl Logged {
                     let message =
                         format!("{name} may skip records, because an earlier command did not finish");
                     let remedy = format!("to rewind its partitions, use --partitions {}", attempts.requested);
-                    session.warn(Remark::manual(Code::NoOffset, message, remedy));
+                    session.warn(Remark::manual(Code::Uninitialised, message, remedy));
                 }
             }
             if !outdated.is_empty() {
@@ -153,9 +153,9 @@ impl Logged {
                     "{name} may have skipped records, because a command did not finish over a day ago; to replay its new partitions, run"
                 );
                 session.warn(Remark::new(
-                    Code::NoOffset,
+                    Code::Uninitialised,
                     message,
-                    reset_to_start(session, group, &outdated, ""),
+                    reset_to_start(session, group, &outdated),
                 ));
             }
         }

@@ -58,7 +58,9 @@ impl SavedEnds {
     /// snapshot.
     pub(in crate::change) fn save<'a>(&mut self, groups: impl Iterator<Item = &'a RunningGroup>) {
         let mut rows = Vec::new();
+        let mut has_records = false;
         for running in groups {
+            has_records |= running.exposed.keys().any(|partition| !running.pinned.contains_key(partition));
             rows.extend(running.exposed.iter().map(|(partition, end)| row(&running.group, partition, *end)));
         }
         if rows == self.saved {
@@ -67,7 +69,7 @@ impl SavedEnds {
 
         self.failure = self.replace(&rows).err();
         // A killed command prints no final warning, so the first save names the snapshot.
-        if self.saved.is_empty() && self.failure.is_none() {
+        if has_records && self.saved.is_empty() && self.failure.is_none() {
             self.session.status(&format!(
                 "the snapshot {} has the ends of the partitions without an offset",
                 self.header.name

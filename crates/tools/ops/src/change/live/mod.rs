@@ -8,7 +8,7 @@
 //! 1. **Find** (`running.rs`), for the plan and again after the approval. It refuses a group whose members
 //!    may not survive a pause.
 //! 2. **Pause** (`pause.rs`). A removed member works on until it notices its removal, so the pause waits
-//!    until all members are back.
+//!    until all members are back, and none commits any more.
 //! 3. **Rebase.** The group has committed while a person read the plan, so the plan gets the present offsets.
 //!    The targets stay, unless the group has passed a forward target by itself. An offset that has gone back
 //!    refuses the change, which could skip more than shown. So does one that other members have moved
@@ -37,10 +37,6 @@
 //! guest: the write removes its members, and commits from outside. And where a group has no usable offset, a
 //! removed consumer forgets its position, and may skip what arrives during the pause. The guest commits a
 //! start there if it can, and `ends.rs` saves the ends of the other such logs.
-//!
-//! A running group keeps consuming while milepost waits for the confirmation, but the target offset stays
-//! fixed. For example, if the plan rewinds from 5000 to 100, and the group has reached 5200 at the
-//! confirmation, it still goes to 100.
 
 mod ends;
 mod pause;
@@ -64,7 +60,7 @@ use crate::log::Operation;
 use crate::{Code, Error, PlantedBug, Remark, Session};
 
 pub(super) use ends::{SavedEnds, is_ends_name};
-pub(super) use pause::{Pause, missing_members};
+pub(super) use pause::Pause;
 pub(super) use running::RunningGroup;
 use watch::Watches;
 
@@ -92,14 +88,12 @@ struct Group {
     running: RunningGroup,
     /// `None` before and after the pause, and for Kafka Streams.
     pause: Option<Pause>,
-    /// Whether a removed member may still be working.
-    lacks_member: bool,
     watches: Watches,
 }
 
 impl Group {
     fn new(running: RunningGroup) -> Self {
-        Self { running, pause: None, lacks_member: false, watches: Watches::default() }
+        Self { running, pause: None, watches: Watches::default() }
     }
 }
 
@@ -141,16 +135,8 @@ impl LiveMoves {
         Self { session: session.clone(), live, groups, ends: None, is_planned: true }
     }
 
-    pub(super) fn lacks_member_of(&self, index: usize) -> bool {
-        self.groups.get(&index).is_some_and(|group| group.lacks_member)
-    }
-
     pub(super) fn has_groups(&self) -> bool {
         !self.groups.is_empty()
-    }
-
-    pub(super) fn lacks_member(&self) -> bool {
-        self.groups.values().any(|group| group.lacks_member)
     }
 
     /// Finds the groups that have members, and that their plans would change. It runs for the plan, and again
@@ -234,11 +220,7 @@ impl LiveMoves {
         }
         for group in self.groups.values_mut() {
             let Some(pause) = &group.pause else { continue };
-            if let Some(missing) = pause.settle(cluster, &mut group.running, self.live.missing_members)? {
-                self.session
-                    .status(&format!("{}: going on without {missing}", shown_name(&group.running.group)));
-                group.lacks_member = true;
-            }
+            pause.settle(cluster, &mut group.running, self.live.missing_members)?;
         }
 
         for (index, plan) in plans.iter_mut().enumerate() {
@@ -345,13 +327,15 @@ impl LiveMoves {
         let needs_watch = self.live.watch != Some(Duration::ZERO) && self.any_group(Watches::is_undecided);
         let watch_result = if needs_watch { self.watch(cluster) } else { Ok(()) };
 
-        for (index, Group { running, watches, lacks_member, .. }) in &self.groups {
+        for (index, Group { running, watches, .. }) in &self.groups {
             if let Some(group_outcomes) = outcomes.get_mut(&running.group) {
                 watches.fail_overwritten(&running.group, group_outcomes, watch_result.is_ok());
             }
             if needs_watch && watch_result.is_ok() {
-                plans[*index].verdicts = Some(watches.verdicts(*lacks_member));
-                watches.warn(&self.session, running, *lacks_member);
+                plans[*index].verdicts = Some(watches.verdicts());
+                // A shorter watch may end between two commits.
+                let has_waited = self.live.watch.is_none_or(|limit| limit >= QUIET_WATCH);
+                watches.warn(&self.session, running, has_waited);
             }
         }
 
@@ -477,7 +461,7 @@ fn refuse_other_move(
         let Some(current) = committed.get(&planned.partition) else { continue };
         if planned.old.as_ref().is_none_or(|old| old.offset < current.offset) {
             let message = format!(
-                "nothing was changed: {} {} has moved to {} since the plan, and the members have changed",
+                "{} {} has moved to {} since the plan, and the members have changed",
                 shown_name(&plan.group),
                 planned.partition,
                 current.offset
@@ -504,7 +488,7 @@ fn rebase(cluster: &mut Cluster, plan: &mut OffsetPlan) -> Result<(), Error> {
     let now = committed(cluster, &plan.group)?;
     live::rebase(plan, &now).map_err(|partition| {
         Error::Failed(format!(
-            "nothing was changed: {} {partition} was moved since the plan; make a new plan",
+            "{} {partition} was moved since the plan; make a new plan",
             shown_name(&plan.group)
         ))
     })

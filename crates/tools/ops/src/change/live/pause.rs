@@ -21,10 +21,13 @@ use super::running::RunningGroup;
 use super::{POLL_INTERVAL, committed};
 use crate::change::request::MissingMembers;
 use crate::change::words::with_others;
-use crate::{Code, Error, Remark, Remedy, Session};
+use crate::{Code, Error, PlantedBug, Remark, Remedy, Session};
 
 /// How long the members get to notice their removal: more than two heartbeat intervals of either protocol.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(12);
+/// For how long the members must be back without a commit. Some clients join again in the background, and go
+/// on committing the records of their old batch.
+const QUIET_TIME: Duration = Duration::from_secs(3);
 
 /// A guest in a running group. Dropping the pause makes the guest leave, which frees the group.
 pub(in crate::change) struct Pause {
@@ -52,92 +55,79 @@ impl Pause {
         }))
     }
 
-    /// Waits until the members are back without partitions, because a removed member works on until it
-    /// notices. It also commits a start in partitions without an offset.
-    ///
-    /// Returns the names of the members that have not come back, unless the user has declared them dead.
+    /// Waits until no member is busy, because a removed member works on until it notices. It also commits a
+    /// start in partitions without an offset.
     pub(in crate::change) fn settle(
         &self,
         cluster: &mut Cluster,
         running: &mut RunningGroup,
         policy: MissingMembers,
-    ) -> Result<Option<String>, Error> {
+    ) -> Result<(), Error> {
         self.check(cluster)?;
         self.pin(cluster, &running.pinned.clone(), running)?;
-        let missing = self.wait_by_policy(cluster, running, policy)?;
-        self.pin(cluster, &running.chosen.clone(), running)?;
-        Ok(missing)
+        self.wait_for_members(cluster, running, policy)?;
+        self.pin(cluster, &running.chosen.clone(), running)
     }
 
-    /// Gives the members the usual time to come back. If some stay away, the policy decides whether to go on,
-    /// to warn or to wait longer.
-    fn wait_by_policy(
-        &self,
-        cluster: &mut Cluster,
-        running: &RunningGroup,
-        policy: MissingMembers,
-    ) -> Result<Option<String>, Error> {
-        // This first wait never exceeds the usual time, so that a longer one can be announced below.
-        let limit = if let MissingMembers::WaitFor(limit) = policy { limit } else { RETURN_TIMEOUT };
-        let Some(missing) = self.wait_for_members(cluster, running, limit.min(RETURN_TIMEOUT))? else {
-            return Ok(None);
-        };
-
-        let group = shown_name(&self.group);
-        match policy {
-            MissingMembers::AreDead => Ok(None),
-            MissingMembers::Warn => {
-                let message =
-                    format!("{group}: {missing} did not come back in time, and may have ended or worked on");
-                self.session.warn(Remark::new(Code::MemberMissing, message, Remedy::WaitForMembers));
-                Ok(Some(missing))
-            }
-            MissingMembers::WaitFor(_) => {
-                if cluster.clock().since(self.begun) < limit {
-                    self.session.status(&format!(
-                        "{group}: waiting up to {} for {missing}, which may still be working",
-                        format_duration(limit)
-                    ));
-                }
-                let Some(missing) = self.wait_for_members(cluster, running, limit)? else { return Ok(None) };
-                let message = format!(
-                    "{group}: no offset was moved, because {missing} did not come back within {}; until it does, another member may work beside it",
-                    format_duration(limit)
-                );
-                Err(Error::Refused(Remark::new(Code::MemberBusy, message, Remedy::AssumeDead)))
-            }
-        }
-    }
-
-    /// Waits for the members until `limit` has passed since their removal. Returns the names of those that
-    /// are still missing, or `None` if all are back or the user says to go on.
+    /// A member is busy until it has joined again, and while its commits change an offset. If one stays busy,
+    /// this refuses the change.
     fn wait_for_members(
         &self,
         cluster: &mut Cluster,
         running: &RunningGroup,
-        limit: Duration,
-    ) -> Result<Option<String>, Error> {
+        policy: MissingMembers,
+    ) -> Result<(), Error> {
+        let group = shown_name(&self.group);
+        let clock = &self.session.clock;
+        let (limit, mut assumes_dead) = match policy {
+            MissingMembers::WaitFor(limit) => (limit, false),
+            MissingMembers::AreDead => (MissingMembers::DEFAULT_WAIT, true),
+        };
+        let mut offsets = committed(cluster, &self.group)?;
+        let mut quiet_since = clock.instant();
+        let mut is_announced = false;
         loop {
+            let waited = clock.since(self.begun);
+            let is_overdue = waited >= RETURN_TIMEOUT;
             let description = self.check(cluster)?;
             let missing = missing_members(running, &description);
-            // Some clients repeat a failed commit as soon as they have joined, so this waits even if all are
-            // back.
-            cluster.pause(POLL_INTERVAL)?;
+            assumes_dead |= is_overdue && missing.is_some() && self.session.reporter.is_told_to_go_on();
+            let earlier = std::mem::replace(&mut offsets, committed(cluster, &self.group)?);
+            let has_commit =
+                has_moved(&earlier, &offsets) && !self.session.planted.is(PlantedBug::CommitsInPauseIgnored);
 
-            // A classic group should also have finished its rebalance, but that gets no more than the usual
-            // time.
-            let is_stable = description.kind != GroupKind::Classic || description.state == "Stable";
-            let waited = cluster.clock().since(self.begun);
-            if missing.is_none() && (is_stable || waited >= RETURN_TIMEOUT) {
-                return Ok(None);
+            let busy = match missing {
+                Some(missing) if !(assumes_dead && is_overdue) => {
+                    Some((missing, "has not come back", Remedy::AssumeDead))
+                }
+                _ if has_commit => Some(("a member".to_owned(), "still commits", Remedy::WaitForMembers)),
+                _ => None,
+            };
+            // A classic group should also have finished its rebalance, but that gets only the usual time.
+            let is_rebalancing = description.kind == GroupKind::Classic && description.state != "Stable";
+            if busy.is_some() || (is_rebalancing && !is_overdue) {
+                quiet_since = clock.instant();
             }
-            // The user can cut short only a wait that is longer than usual.
-            if limit > RETURN_TIMEOUT && self.session.reporter.is_told_to_go_on() {
-                return Ok(None);
+            if clock.since(quiet_since) >= QUIET_TIME {
+                return Ok(());
             }
-            if waited >= limit {
-                return Ok(missing);
+
+            if let Some((member, what, remedy)) = busy {
+                let limit_text = format_duration(limit);
+                if waited >= limit {
+                    let message = format!(
+                        "{group}: {member} {what} after {limit_text}; until it has finished, another member may work beside it"
+                    );
+                    return Err(Error::Refused(Remark::new(Code::MemberBusy, message, remedy)));
+                }
+                if is_overdue && !is_announced {
+                    self.session.status(&format!(
+                        "{group}: waiting up to {limit_text} for {member}, which may still be working"
+                    ));
+                    is_announced = true;
+                }
             }
+            cluster.pause(POLL_INTERVAL)?;
         }
     }
 
@@ -247,6 +237,14 @@ impl Pause {
     }
 }
 
+/// Whether a commit has changed an offset. A commit of the same offset shows no work.
+fn has_moved(
+    earlier: &BTreeMap<TopicPartition, Committed>,
+    now: &BTreeMap<TopicPartition, Committed>,
+) -> bool {
+    now.iter().any(|(partition, commit)| earlier.get(partition).is_none_or(|old| old.offset != commit.offset))
+}
+
 /// Whether a partition was created between two answers of metadata. A topic with another id was deleted and
 /// recreated.
 fn is_new_partition(partition: &TopicPartition, before: &Metadata, now: &Metadata) -> bool {
@@ -260,7 +258,7 @@ fn is_new_partition(partition: &TopicPartition, before: &Metadata, now: &Metadat
 ///
 /// Members return with new ids, so only their instances, clients and hosts tell them apart. A count would not
 /// do: a deployment can add a member while a busy one is away.
-pub(in crate::change) fn missing_members(running: &RunningGroup, now: &GroupDescription) -> Option<String> {
+fn missing_members(running: &RunningGroup, now: &GroupDescription) -> Option<String> {
     let is_same = |old: &MemberDescription, new: &MemberDescription| {
         old.instance_id == new.instance_id && old.client_id == new.client_id && old.host == new.host
     };

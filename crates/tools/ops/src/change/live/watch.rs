@@ -134,29 +134,19 @@ impl Watches {
         }
     }
 
-    /// Returns the verdict of each partition. While a removed member may still work beside the new owner of
-    /// its partitions (`lacks_member`), no commit proves that the move has held.
-    pub(super) fn verdicts(&self, lacks_member: bool) -> BTreeMap<TopicPartition, Verdict> {
-        let claim = |watch: &Watch| match watch.verdict {
-            Verdict::Held(offset) if lacks_member => Verdict::Passed(offset),
-            verdict => verdict,
-        };
-        self.partitions.iter().map(|(partition, watch)| (partition.clone(), claim(watch))).collect()
+    pub(super) fn verdicts(&self) -> BTreeMap<TopicPartition, Verdict> {
+        self.partitions.iter().map(|(partition, watch)| (partition.clone(), watch.verdict)).collect()
     }
 
-    /// Says what has become of the group during the watch.
-    pub(super) fn warn(&self, session: &Session, running: &RunningGroup, lacks_member: bool) {
+    /// Says what has become of the group during the watch. `has_waited` says that a consumer which reads
+    /// would have committed again.
+    pub(super) fn warn(&self, session: &Session, running: &RunningGroup, has_waited: bool) {
         let group = shown_name(&running.group);
         if let Some(host) = &self.other_guest {
             let message = format!(
                 "{group}: another command of milepost on {host} has paused the group since this move"
             );
-            session.warn(Remark::manual(
-                Code::OtherCommand,
-                message,
-                "read `milepost group history` before an undo, which may take its move back too",
-            ));
-            return;
+            return session.warn(Remark::note(Code::OtherCommand, message));
         }
 
         if !self.has_members {
@@ -164,20 +154,15 @@ impl Watches {
                 "{group}: the offsets were written, but the group had {} and has none, so its programs may have ended",
                 counted(running.description.members.len(), "member")
             );
-            let remedy =
-                if lacks_member { "start them again, unless they are only busy" } else { "start them again" };
-            session.warn(Remark::manual(Code::MembersGone, message, remedy));
+            session.warn(Remark::note(Code::MembersGone, message));
         }
         for (partition, watch) in &self.partitions {
-            if matches!(watch.verdict, Verdict::Returned(_)) && watch.awaits_commit() {
+            if has_waited && matches!(watch.verdict, Verdict::Returned(_)) && watch.awaits_commit() {
                 let message = format!(
                     "{group} {partition}: the only commit since the rewind may be from before it, and a restart would then lose the rewind"
                 );
-                session.warn(Remark::manual(
-                    Code::LateCommit,
-                    message,
-                    "check the consumer's output before you restart it",
-                ));
+                let remedy = "check the consumer's output before you restart it";
+                session.warn(Remark::manual(Code::LateCommit, message, remedy));
             }
         }
     }

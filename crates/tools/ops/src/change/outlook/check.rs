@@ -1,6 +1,6 @@
 //! Says what a consumer gets after a change. It asks neither a cluster nor a clock.
 //!
-//! A warning needs records that the change endangers or falsely claims to protect, or state that it spoils.
+//! A warning needs records that the change endangers, or state that it spoils. All else is a note.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,18 +8,15 @@ use milepost_client::groups::Committed;
 use milepost_doctor::{NEAR_PART, moment};
 use milepost_kafka_admin::commit_metadata::{self, CommitMetadata};
 use milepost_kafka_admin::plan::{Move, Presence, Shift};
-use milepost_kafka_admin::reading::Reading;
-use milepost_kafka_admin::{LogFacts, PartitionFacts, Position, counted, few, shown_name};
+use milepost_kafka_admin::{LogFacts, PartitionFacts, Position, counted, shown_name};
 use milepost_model::Offset;
 use milepost_model::words::format_ms;
 
 use super::facts::Facts;
 use crate::change::group_warnings;
-use crate::change::kept::FOREVER_MS;
 use crate::log::Kind;
-use crate::{Code, Remark, Remedy, Session, quote};
+use crate::{Code, Remark, Session};
 
-const DAY_MS: i64 = 86_400_000;
 /// An expiry within this time counts as immediate: by default the server looks for expired offsets that
 /// often.
 const AT_ONCE_MS: i64 = 10 * 60_000;
@@ -91,7 +88,7 @@ pub(in crate::change) fn check(facts: &Facts<'_>) -> Outlook {
         outlook.may_expire_at_once = true;
     }
     if let Some(plan) = facts.plan {
-        outlook.warnings.extend(group_warnings::about_records(plan));
+        outlook.warnings.extend(group_warnings::about_records(plan, facts.kind));
         if let Some(hold) = facts.hold {
             outlook.warnings.extend(group_warnings::for_protected(plan, hold));
         }
@@ -116,13 +113,11 @@ pub(in crate::change) fn check(facts: &Facts<'_>) -> Outlook {
             continue;
         }
         outlook.warnings.extend(deleted_offsets(facts, in_topic));
-        check_missing_offsets(facts, topic, in_topic, &mut outlook);
+        outlook.warnings.extend(missing_offsets(facts, in_topic));
         outlook.warnings.extend(expiring_offsets(facts, in_topic));
         outlook.warnings.extend(expiring_targets(facts, topic, in_topic));
-        check_expiring_records(facts, topic, in_topic, &mut outlook);
+        outlook.warnings.extend(expiring_records(facts, topic, in_topic));
     }
-    // Only the first few notes are shown.
-    outlook.notes.splice(..0, unknown_subscription(facts));
     outlook.warnings.extend(streams_state(facts));
     outlook.refusals.extend(open_transaction(facts));
     outlook
@@ -159,13 +154,9 @@ fn place(starts: &[&Start<'_>]) -> Option<String> {
     if starts.len() > PARTITIONS_SHOWN_MAX {
         return Some(format!("{} partitions of {topic}", starts.len()));
     }
-    Some(topic_filter(topic, starts))
-}
-
-fn topic_filter(topic: &str, starts: &[&Start<'_>]) -> String {
     let indexes: Vec<String> =
         starts.iter().map(|start| start.before.partition.partition.to_string()).collect();
-    format!("{topic}:{}", indexes.join(","))
+    Some(format!("{topic}:{}", indexes.join(",")))
 }
 
 fn waiting_in<'a>(starts: impl IntoIterator<Item = &'a Start<'a>>) -> i64 {
@@ -177,7 +168,6 @@ fn shortened_retention(facts: &Facts<'_>) -> Option<Remark> {
     let shortened = facts.shortened.as_ref()?;
     let soon = shortened.now.plus_ms(AT_ONCE_MS);
     let expiring_count = shortened.expiries.iter().filter(|expiry| **expiry <= soon).count();
-    let code = if expiring_count > 0 { Code::Retention } else { Code::Expiring };
     let danger = if expiring_count > 0 {
         format!("this retention lets {} expire at once", counted(expiring_count, "committed offset"))
     } else if shortened.is_complete {
@@ -190,13 +180,12 @@ fn shortened_retention(facts: &Facts<'_>) -> Option<Remark> {
     let group = shown_name(&facts.group.group);
     if facts.kind == Kind::Protect {
         let message = format!("{group}: its offsets get their earlier retention back: {danger}");
-        return Some(Remark::manual(code, message, "set a longer retention first"));
+        return Some(Remark::manual(Code::Retention, message, "set a longer retention first"));
     }
     let remedy = "choose a longer retention if it needs them";
-    Some(Remark::manual(code, format!("{group}: {danger}"), remedy))
+    Some(Remark::manual(Code::Retention, format!("{group}: {danger}"), remedy))
 }
 
-/// Nearly every retired group has lag, so only the deletion of a kept group is a warning.
 fn check_deleted_group(facts: &Facts<'_>, starts: &[Start<'_>], outlook: &mut Outlook) {
     let group = shown_name(&facts.group.group);
     let waiting = waiting_in(starts.iter().filter(|start| start.offset().is_some()));
@@ -204,7 +193,7 @@ fn check_deleted_group(facts: &Facts<'_>, starts: &[Start<'_>], outlook: &mut Ou
     if facts.is_kept {
         let message =
             format!("{group}: somebody keeps this group with a retention of its own, and its lag is {lag}");
-        outlook.warnings.push(Remark::manual(Code::Expiring, message, "check that no consumer returns"));
+        outlook.warnings.push(Remark::note(Code::Expiring, message));
     } else if waiting > 0 {
         outlook.notes.push(format!("{group}: its lag is {lag}"));
     }
@@ -228,7 +217,9 @@ fn deleted_offsets(facts: &Facts<'_>, starts: &[Start<'_>]) -> Option<Remark> {
         place(&deleted)?,
         counted(waiting, "waiting record")
     );
-    Some(Remark::manual(Code::NoOffset, message, "check that none returns"))
+    // The undo of a creation or a copy must remove a group that no consumer has joined.
+    let was_joined = facts.group.known().is_some_and(|known| !known.protocol_type.is_empty());
+    Some(group_warnings::lost_offset(message, facts.kind == Kind::DeleteOffsets || !was_joined))
 }
 
 /// Returns the partitions that the change leaves to `auto.offset.reset`.
@@ -256,97 +247,31 @@ fn left_to_policy<'a>(facts: &Facts<'_>, starts: &'a [Start<'a>]) -> Vec<&'a Sta
     unusable.filter(|start| !failed.contains(&start.before.partition)).collect()
 }
 
-/// Tells of the partitions that the change leaves to `auto.offset.reset`. It warns if records are in danger
-/// there.
-fn check_missing_offsets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>], outlook: &mut Outlook) {
+/// Tells of waiting records in the partitions that the change leaves without an offset, as they were before.
+fn missing_offsets(facts: &Facts<'_>, starts: &[Start<'_>]) -> Option<Remark> {
     let mut missing = left_to_policy(facts, starts);
-
-    // A retention also claims to keep the group's place for the records that are still to come.
-    let is_promise = facts.kind == Kind::Retention && facts.promised_ms.is_some();
-    let is_warning = is_promise || missing.iter().any(|start| start.waiting() > 0);
-    let reuses_offsets =
-        matches!(facts.kind, Kind::Copy | Kind::Import | Kind::Restore | Kind::Undo | Kind::Undelete);
-    if reuses_offsets {
-        // A restore also deletes the offsets that its snapshot lacks.
-        let keeps_topic = starts.iter().any(|start| start.offset().is_some());
-        if keeps_topic && deleted_offsets(facts, starts).is_none() {
-            missing.extend(starts.iter().filter(|start| start.is_deleted));
-        }
-    } else if !is_promise && !facts.takes_all_topics {
-        missing.retain(|start| start.waiting() > 0);
-    }
-
-    let Some(place) = place(&missing) else { return };
-    let records = match waiting_in(missing.iter().copied()) {
-        0 => "the records that arrive".to_owned(),
-        waiting => format!("up to {}", counted(waiting, "record")),
-    };
-    let step = if is_promise { "set the retention after you run" } else { "then run" };
-    let message = format!("{}; to read them all, {step}", no_usable_offset(facts, &place, &records));
-    let remark =
-        Remark::new(Code::NoOffset, message, Remedy::Command(reset_to_earliest(facts, topic, &missing)));
-    if is_warning {
-        outlook.warnings.push(remark);
-    } else {
-        outlook.notes.push(remark.to_string());
-    }
+    missing.retain(|start| start.waiting() > 0);
+    let message = format!(
+        "{} has no usable offset in {}; with auto.offset.reset=latest, it skips up to {} there",
+        shown_name(&facts.group.group),
+        place(&missing)?,
+        counted(waiting_in(missing.iter().copied()), "record")
+    );
+    Some(Remark::note(Code::NoOffset, message))
 }
 
-fn no_usable_offset(facts: &Facts<'_>, place: &str, records: &str) -> String {
-    let group = shown_name(&facts.group.group);
-    format!(
-        "{group} has no usable offset in {place}; with auto.offset.reset=latest, it skips {records} there"
-    )
-}
-
-/// Names the topics that a repair covers, if the group may read others in which it has never committed.
-fn unknown_subscription(facts: &Facts<'_>) -> Option<String> {
-    let is_repair = matches!(facts.kind, Kind::Copy | Kind::Undo | Kind::Undelete)
-        || (facts.kind == Kind::Retention && facts.promised_ms.is_some());
-    if !is_repair || !facts.takes_all_topics || facts.topics.is_empty() {
-        return None;
-    }
-    let group = shown_name(&facts.group.group);
-    let topics = few(facts.topics.iter().map(String::as_str));
-    match facts.reading {
-        Reading::Subscribed(_) => None,
-        // A mirror's standby group looks the same, and its consumers will subscribe.
-        Reading::Assigned => {
-            Some(format!("{group}: it seems to use assign(), so this covers only its offsets in {topics}"))
-        }
-        Reading::Unknown => {
-            Some(format!("{group}: its subscription is unknown, so this covers only {topics}"))
-        }
-    }
-}
-
-/// Returns the command that gives the group an offset in these partitions.
-fn reset_to_earliest(facts: &Facts<'_>, topic: &str, starts: &[&Start<'_>]) -> String {
-    // A command for the whole topic would also move the partitions for which the plan has failed.
-    let has_failures = facts.plan.is_some_and(|plan| !plan.left_out.is_empty());
-    let listed = topic_filter(topic, starts);
-    let filter = if starts.len() > PARTITIONS_SHOWN_MAX && !has_failures { topic } else { &listed };
-    let live = facts.group.live_flags();
-    let flags = format!("{} --if-at invalid{live}{}", quote::flag("--topic", filter), facts.cluster_flags);
-    quote::command("group reset", [facts.group.group.as_str(), "earliest"], &flags)
-}
-
-/// Warns if an offset expires so soon after the change that `doctor` would warn of it.
+/// Tells of offsets that expire so soon after the change that `doctor` would warn of them. That needs
+/// consent if the change writes them.
 fn expiring_offsets(facts: &Facts<'_>, starts: &[Start<'_>]) -> Option<Remark> {
-    let name = facts.group.group.as_str();
-    let what = if facts.expiries.may_be_overdue {
-        "the offsets may expire at once".to_owned()
-    } else {
-        near_expiry(facts, starts)?
+    let group = shown_name(&facts.group.group);
+    let warning = |what: &str| {
+        Remark::manual(Code::Retention, format!("{group}: {what}"), "start a member of the group first")
     };
-    let message = format!("{}: {what}; start a member, or then run", shown_name(name));
-    let flags = format!(" --all-topics --keep-metadata --renew{}", facts.cluster_flags);
-    let renewal = quote::command("group reset", [name, "+0"], &flags);
-    Some(Remark::new(Code::Expiring, message, Remedy::Command(renewal)))
-}
-
-fn near_expiry(facts: &Facts<'_>, starts: &[Start<'_>]) -> Option<String> {
     let expiries = &facts.expiries;
+    if expiries.may_be_overdue {
+        return Some(warning("the offsets may expire at once"));
+    }
+
     let soon = expiries.now.plus_ms(expiries.retention_ms? / NEAR_PART);
     let is_written =
         |start: &Start<'_>| facts.kind == Kind::Retention || start.planned.is_some_and(Move::changes);
@@ -362,17 +287,24 @@ fn near_expiry(facts: &Facts<'_>, starts: &[Start<'_>]) -> Option<String> {
     }
 
     let place = place(&near)?;
-    let which = if near.iter().any(|start| is_written(start)) { "new" } else { "unchanged" };
     let left = format_ms((first.0 - expiries.now.0).max(0));
-    Some(format!("the {which} offsets expire at {}, in {left} ({place})", moment(first)))
+    let expire = format!("expire at {}, in {left} ({place})", moment(first));
+    if near.iter().any(|start| is_written(start)) {
+        return Some(warning(&format!("the new offsets {expire}")));
+    }
+    Some(Remark::note(Code::Expiring, format!("{group}: the unchanged offsets {expire}")))
 }
 
-/// Warns of a rewind to records that retention is about to delete, which would leave the offset outside the
-/// log.
+/// Warns of a rewind to records that retention may delete before the consumers start, which would leave the
+/// offset outside the log.
 fn expiring_targets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Option<Remark> {
     let until = *facts.expiring_until?.get(topic)?;
+    if facts.group.has_members() {
+        return None;
+    }
     let is_endangered = |planned: &Move| {
-        matches!(planned.shift(), Shift::Replays(1..)) && planned.span.from.is_some_and(|time| time <= until)
+        let was_usable = planned.old.as_ref().zip(planned.log).is_some_and(|(old, log)| log.has(old.offset));
+        was_usable && is_rewind(planned) && planned.span.from.is_some_and(|time| time <= until)
     };
     let endangered: Vec<&Start<'_>> =
         starts.iter().filter(|start| start.planned.is_some_and(is_endangered)).collect();
@@ -382,44 +314,40 @@ fn expiring_targets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Opt
          the group then skips all that waits there",
         shown_name(&facts.group.group)
     );
-    Some(Remark::manual(Code::Expiring, message, "raise retention.ms first, or choose a later target"))
+    Some(Remark::manual(Code::Retention, message, "raise retention.ms first, or choose a later target"))
 }
 
-/// Checks whether the topic deletes the group's next record before the promised time is over.
-fn check_expiring_records(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>], outlook: &mut Outlook) {
-    let Some(promised_ms) = facts.promised_ms else { return };
-    let Some(&retention_ms) = facts.record_retentions_ms.get(topic) else { return };
+/// Tells of a topic that deletes the group's next record before the promised time is over.
+fn expiring_records(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Option<Remark> {
+    let promised_ms = facts.promised_ms?;
+    let retention_ms = *facts.record_retentions_ms.get(topic)?;
     let waited_ms = starts.iter().filter_map(|start| start.before.time_lag_ms()).max().unwrap_or(0);
     let left_ms = retention_ms.saturating_sub(waited_ms).max(0);
-    if left_ms >= promised_ms {
-        return;
+    // With Kafka's defaults, every renewal outlasts the waiting records. So it tells only of a near loss.
+    let least_ms = if facts.kind == Kind::Retention { promised_ms } else { promised_ms / NEAR_PART };
+    if left_ms >= least_ms {
+        return None;
     }
 
     let message = format!(
-        "{}: {topic} deletes records after {}, so unread ones may be gone in {}, before the offsets; to keep them too, run",
+        "{}: the retention.ms of {topic} is {}, so unread records may be gone in {}, before the offsets",
         shown_name(&facts.group.group),
         format_ms(retention_ms),
         format_ms(left_ms)
     );
-    // A spare day lets the same change pass when it is repeated after the command.
-    let needed_ms = promised_ms.saturating_add(waited_ms);
-    let enough_ms = if needed_ms >= FOREVER_MS { -1 } else { (needed_ms / DAY_MS + 2) * DAY_MS };
-    let flags = format!(" --set retention.ms={enough_ms}{}", facts.cluster_flags);
-    let command = quote::command("topic config", [topic], &flags);
-    let remark = Remark::new(Code::Expiring, message, Remedy::Command(command));
+    Some(Remark::note(Code::Expiring, message))
+}
 
-    // With Kafka's defaults, every renewal outlasts the waiting records. So it warns only of a near loss.
-    if facts.kind == Kind::Retention || left_ms < promised_ms / NEAR_PART {
-        outlook.warnings.push(remark);
-    } else {
-        outlook.notes.push(remark.to_string());
-    }
+pub(in crate::change) fn is_rewind(planned: &Move) -> bool {
+    matches!(planned.shift(), Shift::Replays(1..))
 }
 
 fn is_from_streams(committed: &Committed) -> bool {
     matches!(commit_metadata::decode(committed), Some(CommitMetadata::Streams(_)))
 }
 
+/// Warns of a change after which the state of a Kafka Streams application counts records twice, or is
+/// missing. No undo takes that back.
 fn streams_state(facts: &Facts<'_>) -> Option<Remark> {
     let plan = facts.plan?;
     let group = shown_name(&plan.group);
@@ -430,21 +358,22 @@ fn streams_state(facts: &Facts<'_>) -> Option<Remark> {
         let message = format!(
             "{group} gets the offsets of a Kafka Streams application, but not the state that belongs to them"
         );
-        return Some(Remark::manual(
-            Code::StreamsState,
-            message,
-            "check its state stores, which start empty under a new name",
-        ));
+        return Some(Remark::manual(Code::StreamsState, message, "go on only if it has no state stores"));
     }
 
-    let passes_records = |planned: &Move| matches!(planned.shift(), Shift::Replays(1..) | Shift::Skips(1..));
-    if !facts.group.is_streams() || !plan.moves.iter().any(passes_records) {
+    // An undo repeats nothing while the offset is still the one that a tool has committed.
+    let is_from_application = |old: &Committed| old.metadata != commit_metadata::cleared(old);
+    let repeats_records = |planned: &Move| {
+        is_rewind(planned) && (!facts.is_undo || planned.old.as_ref().is_some_and(is_from_application))
+    };
+    if !facts.may_have_state || !plan.moves.iter().any(repeats_records) {
         return None;
     }
     let message = format!(
-        "{group} is a Kafka Streams application; its state stores do not move, so they count repeated records twice and lack skipped ones"
+        "{group} is a Kafka Streams application; its state stores do not move, so they count repeated records twice"
     );
-    Some(Remark::manual(Code::StreamsState, message, "reset the application if that matters"))
+    let remedy = "to process the records anew, reset it with kafka-streams-application-reset";
+    Some(Remark::manual(Code::StreamsState, message, remedy))
 }
 
 /// Refuses the skip of a record that an open transaction still hides. The consumer would go on waiting, and

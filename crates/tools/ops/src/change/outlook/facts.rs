@@ -19,8 +19,10 @@ pub(in crate::change) struct Facts<'a> {
     pub(in crate::change) plan: Option<&'a OffsetPlan>,
     /// The topics that the change is about.
     pub(in crate::change) topics: BTreeSet<String>,
-    /// Whether the change is meant for all that the group reads.
-    pub(in crate::change) takes_all_topics: bool,
+    /// Whether the change takes back an event or an operation.
+    pub(in crate::change) is_undo: bool,
+    /// Whether the group is a Kafka Streams application that is not known to lack state stores.
+    pub(in crate::change) may_have_state: bool,
     /// Which partitions of these topics the group reads.
     pub(in crate::change) reading: &'a Reading,
     /// What the server keeps for the group, if the group is protected.
@@ -33,13 +35,11 @@ pub(in crate::change) struct Facts<'a> {
     /// For how long the change promises to keep the group's place.
     pub(in crate::change) promised_ms: Option<i64>,
     /// `retention.ms` of the topics that delete records by age. Only a promise needs it.
-    pub(in crate::change) record_retentions_ms: BTreeMap<String, i64>,
+    pub(in crate::change) record_retentions_ms: &'a BTreeMap<String, i64>,
     /// For the topics that a reset rewinds: retention soon deletes the records until this time.
     pub(in crate::change) expiring_until: Option<&'a BTreeMap<String, Timestamp>>,
     /// The producer of the first open transaction in the partition of a skip.
     pub(in crate::change) producer: Option<String>,
-    /// The flags with which a printed command reaches the cluster.
-    pub(in crate::change) cluster_flags: String,
 }
 
 /// When the offsets of a stopped group expire after a change.
@@ -67,23 +67,23 @@ pub(in crate::change) struct Shortened {
 
 impl<'a> Facts<'a> {
     /// The facts of a change that is about all topics of the group, and commits nothing.
-    pub(in crate::change) fn new(kind: Kind, group: &'a GroupFacts, cluster_flags: String) -> Self {
+    pub(in crate::change) fn new(kind: Kind, group: &'a GroupFacts) -> Self {
         Self {
             kind,
             group,
             plan: None,
             topics: group.topics().into_iter().map(str::to_owned).collect(),
-            takes_all_topics: false,
+            is_undo: false,
+            may_have_state: false,
             reading: &Reading::Unknown,
             hold: None,
             expiries: Expiries::default(),
             shortened: None,
             is_kept: false,
             promised_ms: None,
-            record_retentions_ms: BTreeMap::new(),
+            record_retentions_ms: const { &BTreeMap::new() },
             expiring_until: None,
             producer: None,
-            cluster_flags,
         }
     }
 }

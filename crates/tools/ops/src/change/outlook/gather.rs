@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use milepost_client::groups::Retention;
 use milepost_client::{ClientError, Cluster, topics, transactions};
 use milepost_doctor::{NEAR_PART, expires};
-use milepost_kafka_admin::plan::{Move, OffsetPlan, Shift};
+use milepost_kafka_admin::plan::{Move, OffsetPlan};
 use milepost_kafka_admin::reading::Reading;
 use milepost_kafka_admin::{GroupFacts, Position, checkup, shown_name};
 use milepost_model::Timestamp;
 
+use super::check::is_rewind;
 use super::facts::Shortened;
+use crate::inspect::streams;
 use crate::{Error, Session, ledger};
 
 /// People start their consumers within this time after a reset.
@@ -71,7 +73,7 @@ pub(in crate::change) fn expiring_until(
     plans: &[OffsetPlan],
 ) -> Result<BTreeMap<String, Timestamp>, Error> {
     let moves = plans.iter().flat_map(|plan| &plan.moves);
-    let rewinds = moves.filter(|planned| matches!(planned.shift(), Shift::Replays(1..)));
+    let rewinds = moves.filter(|planned| is_rewind(planned));
     let topics: BTreeSet<String> = rewinds.map(|planned| planned.partition.topic.to_string()).collect();
     if topics.is_empty() {
         return Ok(BTreeMap::new());
@@ -83,6 +85,19 @@ pub(in crate::change) fn expiring_until(
     let until =
         |retention_ms: i64| now.plus_ms((retention_ms / NEAR_PART).min(START_DELAY_MS_MAX) - retention_ms);
     Ok(retentions_ms.into_iter().map(|(topic, retention_ms)| (topic, until(retention_ms))).collect())
+}
+
+/// Returns the Kafka Streams applications that the plans rewind, except those without state stores.
+pub(in crate::change) fn stateful_applications(
+    cluster: &mut Cluster,
+    plans: &[OffsetPlan],
+    groups: &[GroupFacts],
+) -> Result<BTreeSet<String>, ClientError> {
+    let rewound = plans
+        .iter()
+        .zip(groups)
+        .filter(|(plan, group)| group.is_streams() && plan.moves.iter().any(is_rewind));
+    streams::may_have_state(cluster, rewound.map(|(plan, _)| plan.group.clone()).collect())
 }
 
 /// Returns when the offsets of a group expire under a shorter retention, or `None` if the group does not

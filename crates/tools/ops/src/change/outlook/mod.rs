@@ -9,5 +9,5 @@ pub(super) mod gather;
 #[cfg(test)]
 mod tests;
 
-pub(super) use check::check;
+pub(super) use check::{Outlook, check};
 pub(super) use facts::{Expiries, Facts};

@@ -2,8 +2,8 @@ use milepost_client::TopicPartition;
 use milepost_client::groups::Committed;
 use milepost_client::offsets::{Bounds, Found};
 use milepost_kafka_admin::plan::reset::{self, Destination, Metadata};
-use milepost_kafka_admin::plan::{LeftOut, OffsetPlan, Presence};
-use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason, gather};
+use milepost_kafka_admin::plan::{OffsetPlan, Presence};
+use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, gather};
 use milepost_model::{Offset, PartitionIndex, Timestamp};
 
 use super::facts::Shortened;
@@ -47,7 +47,7 @@ fn move_first_partition(group: &GroupFacts, offset: i64) -> OffsetPlan {
 }
 
 fn facts<'a>(kind: Kind, group: &'a GroupFacts, plan: &'a OffsetPlan) -> Facts<'a> {
-    Facts { plan: Some(plan), ..Facts::new(kind, group, String::new()) }
+    Facts { plan: Some(plan), ..Facts::new(kind, group) }
 }
 
 fn codes(facts: &Facts<'_>) -> Vec<Code> {
@@ -56,7 +56,7 @@ fn codes(facts: &Facts<'_>) -> Vec<Code> {
 }
 
 #[test]
-fn a_warning_names_each_partition_that_is_left_to_the_reset_policy() {
+fn a_note_names_each_partition_that_is_left_to_the_reset_policy() {
     let group = group(&[None, None, Some(5), Some(1), Some(11)], "");
     let mut plan = move_first_partition(&group, 2);
     let outlook = check(&facts(Kind::Reset, &group, &plan));
@@ -64,7 +64,7 @@ fn a_warning_names_each_partition_that_is_left_to_the_reset_policy() {
 
     plan.moves[0].new.offset = Offset(1);
     let outlook = check(&facts(Kind::Restore, &group, &plan));
-    assert!(outlook.warnings[0].message.starts_with("t:0: offset 1 is outside the log"), "{outlook:?}");
+    assert!(outlook.warnings[0].message.starts_with("g t:0: offset 1 is outside the log"), "{outlook:?}");
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn a_shorter_retention_is_safe_only_if_all_offsets_are_known_to_last() {
     for (expiry_ms, is_complete, is_risky) in
         [(600_000, true, true), (600_001, true, false), (600_001, false, true)]
     {
-        let mut facts = Facts::new(Kind::Retention, &group, String::new());
+        let mut facts = Facts::new(Kind::Retention, &group);
         let expiries = vec![Timestamp(expiry_ms)];
         facts.shortened = Some(Shortened { now: Timestamp(0), expiries, is_complete, unseen: None });
         let outlook = check(&facts);
@@ -101,27 +101,6 @@ fn an_undo_that_deletes_an_offset_at_the_end_warns_of_the_whole_log() {
 }
 
 #[test]
-fn a_restore_that_deletes_an_offset_without_waiting_records_gives_a_note() {
-    let group = group(&[Some(10), Some(10)], "");
-    let mut plan = move_first_partition(&group, 5);
-    plan.forgets.extend(gather::committed(&group).pop_last());
-    let outlook = check(&facts(Kind::Restore, &group, &plan));
-    assert!(outlook.warnings.is_empty(), "{outlook:?}");
-    assert!(outlook.notes[0].ends_with("earliest --topic t:1 --if-at invalid"), "{outlook:?}");
-}
-
-#[test]
-fn the_command_for_many_partitions_leaves_out_one_that_has_failed() {
-    let group = group(&[None; 13], "");
-    let mut plan = move_first_partition(&group, 2);
-    let warning = |plan: &OffsetPlan| check(&facts(Kind::Copy, &group, plan)).warnings[0].to_string();
-    assert!(warning(&plan).contains("--topic t --if-at"), "{}", warning(&plan));
-
-    plan.left_out.push(LeftOut { partition: partition(12), why: Reason::other("no leader") });
-    assert!(warning(&plan).contains("--topic t:1,2,3,4,5,6,7,8,9,10,11 --if-at"), "{}", warning(&plan));
-}
-
-#[test]
 fn an_unchanged_offset_with_waiting_records_must_not_expire_soon() {
     for (offset, expiry_ms, expected) in [(5, 24, vec![Code::Expiring]), (5, 25, vec![]), (10, 24, vec![])] {
         let group = group(&[Some(5), Some(offset)], "");
@@ -133,15 +112,14 @@ fn an_unchanged_offset_with_waiting_records_must_not_expire_soon() {
 }
 
 #[test]
-fn a_retention_needs_an_offset_in_an_empty_partition_too() {
+fn an_empty_partition_without_an_offset_gets_no_note() {
     let mut group = group(&[Some(10), None], "");
     let log = group.partitions[1].log.as_mut().unwrap();
     log.end = log.start;
-    let mut facts = Facts::new(Kind::Retention, &group, String::new());
-    facts.promised_ms = Some(100);
-    assert_eq!(codes(&facts), [Code::NoOffset]);
-    facts.kind = Kind::Reset;
-    assert_eq!(codes(&facts), []);
+    for kind in [Kind::Retention, Kind::Reset, Kind::Import] {
+        let outlook = check(&Facts { promised_ms: Some(100), ..Facts::new(kind, &group) });
+        assert!(outlook.warnings.is_empty() && outlook.notes.is_empty(), "{outlook:?}");
+    }
 }
 
 #[test]
@@ -149,7 +127,7 @@ fn a_rewind_must_not_end_at_a_record_that_is_about_to_expire() {
     let group = group(&[Some(10)], "");
     let mut plan = move_first_partition(&group, 2);
     let until = [("t".to_owned(), Timestamp(50))].into();
-    for (written_ms, expected) in [(50, vec![Code::Expiring]), (51, vec![])] {
+    for (written_ms, expected) in [(50, vec![Code::Retention]), (51, vec![])] {
         plan.moves[0].span.from = Some(Timestamp(written_ms));
         assert_eq!(
             codes(&Facts { expiring_until: Some(&until), ..facts(Kind::Reset, &group, &plan) }),
@@ -162,29 +140,26 @@ fn a_rewind_must_not_end_at_a_record_that_is_about_to_expire() {
 fn records_must_last_as_long_as_the_promise() {
     let group = group(&[Some(10)], "");
     for (retention_ms, expected) in [(99, vec![Code::Expiring]), (100, vec![])] {
-        let mut facts = Facts::new(Kind::Retention, &group, String::new());
-        facts.promised_ms = Some(100);
-        facts.record_retentions_ms.insert("t".to_owned(), retention_ms);
+        let record_retentions_ms = &[("t".to_owned(), retention_ms)].into();
+        let facts =
+            Facts { promised_ms: Some(100), record_retentions_ms, ..Facts::new(Kind::Retention, &group) };
         assert_eq!(codes(&facts), expected);
     }
 }
 
 #[test]
-fn a_stopped_streams_application_is_known_by_its_metadata() {
-    let group = group(&[Some(5)], STREAMS_METADATA);
-    assert_eq!(codes(&facts(Kind::Reset, &group, &move_first_partition(&group, 3))), [Code::StreamsState]);
-    assert_eq!(codes(&facts(Kind::Reset, &group, &move_first_partition(&group, 5))), []);
-}
-
-#[test]
-fn each_move_of_a_stopped_streams_application_warns() {
+fn only_a_rewind_spoils_the_state_of_a_streams_application() {
+    let spoils = |group: &GroupFacts, offset, may_have_state, is_undo| {
+        let plan = move_first_partition(group, offset);
+        codes(&Facts { may_have_state, is_undo, ..facts(Kind::Reset, group, &plan) }) == [Code::StreamsState]
+    };
     let mut group = group(&[Some(5)], STREAMS_METADATA);
-    for offset in [3, 7, 2] {
-        let plan = move_first_partition(&group, offset);
-        assert_eq!(codes(&facts(Kind::Reset, &group, &plan)), [Code::StreamsState]);
-        assert_ne!(plan.moves[0].new.metadata, STREAMS_METADATA);
-        group.partitions[0].position = Position::Committed(plan.moves[0].new.clone());
-    }
+    assert!(spoils(&group, 3, true, false) && spoils(&group, 3, true, true));
+    assert!(!spoils(&group, 3, false, false) && !spoils(&group, 7, true, false));
+
+    // The application has not run since a move forward.
+    group.partitions[0].position = Position::Committed(move_first_partition(&group, 7).moves[0].new.clone());
+    assert!(group.is_streams() && spoils(&group, 3, true, false) && !spoils(&group, 5, true, true));
 }
 
 #[test]

@@ -43,11 +43,10 @@ pub(super) fn warn(session: &Session, cluster: &mut Cluster, groups: &[String]) 
     };
     for group in groups.iter().filter(|group| !new.contains(group)) {
         let message = format!(
-            "{}: the group never had members, so its reader may keep its own position",
+            "{}: the group never had members; a plain consumer with assign() follows the reset, but a Flink job keeps the position of its checkpoint",
             shown_name(group)
         );
-        let remedy = "a plain consumer with assign() follows the reset; start a Flink job without its checkpoint or savepoint";
-        session.warn(Remark::manual(Code::MayKeepPosition, message, remedy));
+        session.warn(Remark::note(Code::MayKeepPosition, message));
     }
     Ok(())
 }

@@ -32,7 +32,7 @@ fn last_standing(
     let mut standing: Vec<Change> = Vec::new();
     let mut has_gone_back = false;
     for change in later {
-        // The moves of a skip all go forward, so none of them comes after a move back.
+        // The further moves of a command all go forward, so none of them comes after a move back.
         has_gone_back |= change.to < change.from;
         if !has_gone_back && change.to.is_some_and(|to| own_targets.contains(&to)) {
             continue;

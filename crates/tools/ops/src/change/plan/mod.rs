@@ -46,7 +46,7 @@ use crate::{Code, Error, Remark, Remedy, Session, pattern, quote};
 /// session gets them.
 pub fn plan(session: &Session, request: Request, options: &Options) -> Result<Prepared, Error> {
     let (mut session, collector) = Collector::wrap(session);
-    session.is_urgent = is_urgent(&request) && !options.is_strict;
+    session.is_urgent = is_urgent(&request);
     let prepared = plan_with_warnings(&session, request, options).inspect_err(|_| collector.flush())?;
     Ok(prepared.with_remarks(collector))
 }

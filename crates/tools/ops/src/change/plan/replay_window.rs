@@ -7,11 +7,12 @@ use std::ops::Range;
 
 use milepost_client::{Cluster, TopicPartition};
 use milepost_history::{Certainty, Event};
-use milepost_kafka_admin::plan::reset::{Metadata, lacks_origin};
+use milepost_kafka_admin::plan::reset::Metadata;
 use milepost_kafka_admin::plan::{Move, OffsetPlan};
+use milepost_kafka_admin::recorded::passage::{Fates, Passage};
 use milepost_kafka_admin::recorded::{uncommitted, words};
 use milepost_kafka_admin::{
-    GroupFacts, LogFacts, Target, TopicFilter, counted, gather, is_selected, shown_name,
+    Cause, GroupFacts, LogFacts, Target, TopicFilter, counted, gather, is_selected, shown_name,
 };
 use milepost_model::Offset;
 
@@ -19,6 +20,7 @@ use super::reset::spare_repartition_topics;
 use super::skip_several::skipped_lately;
 use crate::change::cover::Gaps;
 use crate::change::replay::{Replay, Selected};
+use crate::change::verdict::{Named, verdict};
 use crate::change::words::with_others;
 use crate::change::{Begin, Options, Prepared, gathering};
 use crate::log::Kind;
@@ -73,7 +75,7 @@ pub(super) fn plan(
         session.note(note);
     }
     uncommitted::add_to(&mut cluster, &mut found.history)?;
-    warn_of_covered_skips(session, &found, &window.ranges)?;
+    judge_return(session, &found, &window.ranges)?;
 
     let records = Skipped {
         ranges: window.ranges,
@@ -161,7 +163,7 @@ impl Window {
         let mut reasons = BTreeMap::new();
         for plan in plans {
             for left_out in &plan.left_out {
-                if !(lacks_origin(&left_out.why) && is_empty(&left_out.partition)) {
+                if !(left_out.why.cause == Cause::NoOrigin && is_empty(&left_out.partition)) {
                     reasons.entry(left_out.partition.clone()).or_insert_with(|| left_out.why.clone().into());
                 }
             }
@@ -229,11 +231,9 @@ impl Window {
             self.ranges.get(partition).is_some_and(|ranges| ranges.iter().any(|range| range.contains(offset)))
         };
         let Some((partition, offset)) = named.iter().find(is_in_window) else { return };
-        session.warn(Remark::manual(
-            Code::BadRecord,
-            format!("{partition}: the window includes offset {offset}, which `group skip` has named; a consumer may fail on it again"),
-            "mend the consumer first, or choose a window without it",
-        ));
+        let message =
+            format!("{partition}: the window includes offset {offset}, which `group skip` has named");
+        session.warn(Remark::note(Code::BadRecord, message));
     }
 
     /// Says what is special about some partitions. It fails if there is nothing to replay.
@@ -251,18 +251,17 @@ impl Window {
             session.note(&format!("{}: the group has yet to read the window in {place}", shown_name(group)));
         }
         if let (Target::Since(_), Some(place)) = (from, place(&self.at_cut_start)) {
-            session.warn(Remark::manual(
-                Code::Expiring,
-                format!("no record before the window is left in {place}, so retention may have deleted its first records"),
-                "get those from their source",
-            ));
+            let message = format!(
+                "no record before the window is left in {place}, so retention may have deleted its first records"
+            );
+            session.warn(Remark::note(Code::Expiring, message));
         }
         self.gaps.report(session, group, begin);
 
         if self.ranges.is_empty() {
             session.fail(self.missing.clone())?;
             return Err(Error::Failed(format!(
-                "{}: nothing was changed, because the group has passed no record in this window",
+                "{}: the group has passed no record in this window",
                 shown_name(group)
             )));
         }
@@ -270,30 +269,27 @@ impl Window {
     }
 }
 
-/// Warns of accidental skips between the window and the group's position. The return passes them once more,
-/// and as a confirmed move it ends their findings.
-fn warn_of_covered_skips(
+/// Judges the move from the window back to the group's position. It passes accidental skips once more, and
+/// as a confirmed move it ends their findings.
+fn judge_return(
     session: &Session,
     found: &Found,
     ranges: &BTreeMap<TopicPartition, Vec<Range<Offset>>>,
 ) -> Result<(), Error> {
-    for skip in found.unconfirmed_skips(session.clock.now())? {
+    let skips = found.unconfirmed_skips(session.clock.now())?;
+    for skip in skips.iter().filter(|skip| !skip.is_deleted && skip.evidence != Certainty::Unverified) {
         let Some(window) = ranges.get(skip.partition).and_then(|ranges| ranges.last()) else { continue };
-        let count = skip.offsets.end.0 - skip.offsets.start.max(window.end).0;
-        if count <= 0 || skip.is_deleted || skip.evidence == Certainty::Unverified {
+        let missed = u64::try_from(skip.offsets.end.0 - skip.offsets.start.max(window.end).0).unwrap_or(0);
+        let Some(code) = verdict(&Passage::over(Fates { missed, ..Fates::default() }), Named::Undo) else {
             continue;
-        }
+        };
         let message = format!(
             "{}: the return passes {} that {} may have skipped, and ends their finding",
             skip.partition,
-            counted(count, "offset"),
+            counted(missed, "offset"),
             words::headline(skip.event)
         );
-        session.warn(Remark::manual(
-            Code::SkipsRecords,
-            message,
-            "replay them first, without --from and --until",
-        ));
+        session.warn(Remark::manual(code, message, "replay them first, without --from and --until"));
     }
     Ok(())
 }

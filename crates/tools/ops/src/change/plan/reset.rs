@@ -22,7 +22,7 @@ use crate::pipeline::{Pipeline, check_groups};
 use crate::select::{self, Selection};
 use crate::targets::groups::{Wanted, had_no_offsets, too_late};
 use crate::targets::offsets::Source;
-use crate::{Error, Session, targets};
+use crate::{Code, Error, Remark, Remedy, Session, targets};
 
 /// Plans `group reset`: as a move of readers in other systems, or as a change of Kafka groups.
 pub(super) fn plan(session: &Session, reset: &Reset, options: &Options) -> Result<Prepared, Error> {
@@ -140,6 +140,9 @@ fn plan_for_groups(
 
         let (mut plan, late) = match scope.plan(&mut cluster, &mut gathered, &group, reset.metadata)? {
             Ok(plan_and_note) => plan_and_note,
+            Err(why) if selection.is_one_name() && group.absence().is_some() && why.cause == Cause::Other => {
+                return Err(Error::Refused(Remark::new(Code::NoGroup, why.message, Remedy::Create)));
+            }
             // An error for a named group ends the command. Groups that filters select may be unsuitable,
             // and are skipped.
             Err(why) if selection.is_by_name() || why.cause != Cause::Other => return Err(why.into()),

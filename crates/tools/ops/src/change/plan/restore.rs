@@ -26,7 +26,7 @@ use crate::change::readers::{Choice, ReaderChange};
 use crate::change::steps::Steps;
 use crate::change::verdict::Named;
 use crate::change::{Options, Prepared};
-use crate::log::{self, Kind, LaneChange, Log, Operation, State, events, skip_series};
+use crate::log::{self, Kind, LaneChange, Log, Operation, State, events, series};
 use crate::pipeline::{KafkaGroups, Pipeline};
 use crate::{Error, Remark, Session, snapshots};
 
@@ -243,7 +243,7 @@ fn warn_of_later_changes(
     operation: &Operation,
     header: &Header,
 ) {
-    let own_targets = skip_series::further_targets(session, operation);
+    let own_targets = series::further_targets(session, operation);
     for plan in plans.iter().filter(|plan| !plan.is_noop()) {
         let logged = later_change::in_log(log, header.cluster_id.as_deref(), plan, operation, &own_targets);
         if let Some(warning) = logged.or_else(|| recorded_after(history?, plan, operation, &own_targets)) {

@@ -116,9 +116,7 @@ fn plan_one(
     let failed = |why: String| Error::Failed(format!("{} {partition}: {why}", shown_name(name)));
     let from = match (facts.committed.get(partition).map(|old| old.offset), named) {
         (Some(old), Some(named)) if old > named => {
-            return Err(failed(format!(
-                "nothing was changed: the group is at {old}, already past offset {named}"
-            )));
+            return Err(failed(format!("the group is at {old}, already past offset {named}")));
         }
         (Some(old), _) => old.max(log.start.offset),
         (None, Some(_)) => log.start.offset,
@@ -190,12 +188,8 @@ fn find_bad(
                 bad.start
             )));
         }
-        let message = format!("{place} is corrupt, so the skip passes all of it");
-        session.warn(Remark::manual(
-            Code::CorruptBatch,
-            message,
-            "milepost saves its bytes, so get its records from there or from their source",
-        ));
+        let message = format!("{place} is corrupt, so the skip passes all of it, and saves its bytes");
+        session.warn(Remark::note(Code::CorruptBatch, message));
         passed.corrupt_batch = Some(batch.bytes);
         return Ok(Some(bad));
     }

@@ -100,8 +100,7 @@ pub(super) fn check_undo(pipeline: &Pipeline, address: &Address, skip_id: &str) 
         return Ok(());
     }
 
-    let mut refusal =
-        format!("{address}: nothing was changed, because the skipped message {} is deleted", message.offset);
+    let mut refusal = format!("{address}: the skipped message {} is deleted", message.offset);
     if !is_nats(address) && (message.key.is_some() || !message.headers.is_empty()) {
         refusal.push_str(
             ", and the key and properties of its copy may lack outer spaces and characters beyond ISO 8859-1",

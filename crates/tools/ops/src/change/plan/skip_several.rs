@@ -42,7 +42,7 @@ pub(super) fn plan(
     let ahead: Vec<Offset> = named.range(position..).copied().collect();
     let Some(last) = ahead.last() else {
         return Err(Error::Failed(format!(
-            "{place}: nothing was changed: the group is at {position}, already past all these offsets"
+            "{place}: the group is at {position}, already past all these offsets"
         )));
     };
 

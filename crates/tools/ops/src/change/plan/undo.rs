@@ -46,7 +46,7 @@ use crate::change::readers::{Choice, ReaderChange};
 use crate::change::verdict::{Named, verdict};
 use crate::change::{Options, Prepared};
 use crate::log::events::Causes;
-use crate::log::{Kind, Operation, State, skip_series};
+use crate::log::{Kind, Operation, State, series};
 use crate::pipeline::{Pipeline, check_groups};
 use crate::recorded::{Found, past, polls, readers};
 use crate::{Code, Error, Remark, Remedy, Session, quote};
@@ -100,7 +100,7 @@ fn plan_for_reader(pipeline: &Pipeline, id: Option<EventId>, options: &Options) 
     if options.is_unattended && !is_deliberate && skips_again {
         let remedy =
             if event.is_superseded { Remedy::Manual(CONFIRM.to_owned()) } else { Remedy::Event(event.id) };
-        let message = format!("{address}: nothing was changed, because the undo may skip records again");
+        let message = format!("{address}: the undo may skip records again");
         return Err(Error::Refused(Remark::new(Code::SkipsAgain, message, remedy)));
     }
 
@@ -280,12 +280,14 @@ fn choose<'a>(past: &GroupPast<'a>, cluster: &mut Cluster, id: Option<EventId>) 
         return Ok(chosen);
     }
 
-    // A skip of several records is one command, so its undo goes back to the first of them that the log has.
+    // The moves of one command are one change. The undo of a skip goes back to the first record that the log
+    // still has.
     let partition = &chosen.moved.partition;
     let facts = group.partitions.iter().find(|facts| facts.partition == *partition);
     let log_start = facts.and_then(|facts| facts.log.as_ref().ok()).map(|log| log.start.offset);
-    let is_deleted = |step: &Step<'_>| step.to.zip(log_start).is_some_and(|(to, start)| to <= start);
-    let earlier_steps = skip_series::earlier_steps(session, causes, &timelines[partition], chosen.event);
+    let is_deleted =
+        |step: &Step<'_>| step.is_forward() && step.to.zip(log_start).is_some_and(|(to, start)| to <= start);
+    let earlier_steps = series::earlier_steps(session, causes, &timelines[partition], chosen.event);
     Ok(earlier_steps.into_iter().find(|step| !is_deleted(step)).unwrap_or(chosen))
 }
 
@@ -338,7 +340,7 @@ fn partitions_in_doubt(operation: &Operation, group: &str) -> BTreeSet<TopicPart
 fn report_later_change(past: &GroupPast<'_>, chosen: &Step<'_>, plan: &OffsetPlan) {
     let GroupPast { session, found, causes, timelines, .. } = past;
     let cause = causes.operation_behind(chosen.event);
-    let own_targets = cause.map(|cause| skip_series::further_targets(session, cause)).unwrap_or_default();
+    let own_targets = cause.map(|cause| series::further_targets(session, cause)).unwrap_or_default();
     let is_undone = |_: &TopicPartition, step: &Step<'_>| is_same_change(step, chosen);
     let Some(warning) = later_change::in_history(timelines, plan, &own_targets, is_undone) else {
         return;
@@ -364,8 +366,7 @@ fn report_effects(session: &Session, effects: &Effects) {
     }
 
     for message in &effects.gone {
-        let remedy = "the plan does not count these, so get them from their source";
-        session.warn(Remark::manual(Code::Expiring, message, remedy));
+        session.warn(Remark::note(Code::Expiring, message));
     }
 }
 
@@ -462,7 +463,7 @@ fn refuse_repeated_skip(
         Remedy::Event(event.id().to_string())
     };
     let message = format!(
-        "{}: nothing was changed, because the undo would skip {} again, first in {first_place}",
+        "{}: the undo would skip {} again, first in {first_place}",
         shown_name(&event.group),
         counted(skipped_count, "record")
     );
@@ -507,7 +508,7 @@ pub(super) fn plan_undelete(
         }
         return Err(Error::Failed(match removed.to_undo {
             Some(_) => {
-                format!("{name}: nothing was changed, because undelete does not overwrite committed offsets")
+                format!("{name}: undelete does not overwrite committed offsets")
             }
             None => format!("{name}: no deleted or expired offsets found"),
         }));

@@ -309,9 +309,6 @@ impl<'a> GroupPast<'a> {
             let advice = past::undo_advice(self.session, &self.timelines, last, self.group.has_members());
             format!("if you mean {}, {advice}", words::headline(last))
         };
-        Error::Failed(format!(
-            "{}: nothing was changed, because {why}; {older}",
-            shown_name(&self.group.group)
-        ))
+        Error::Failed(format!("{}: {why}; {older}", shown_name(&self.group.group)))
     }
 }

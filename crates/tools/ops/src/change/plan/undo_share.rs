@@ -2,12 +2,10 @@
 //! last logged operation.
 //!
 //! An *operation* is an entry in the log of milepost's own changes, and its *subjects* are the groups or
-//! readers that it changes. Each lane of a subject is one partition. The `forgets` of a plan are the offsets
-//! that it deletes.
+//! readers that it changes.
 
 use milepost_client::Cluster;
 use milepost_history::EventId;
-use milepost_kafka_admin::plan::{Move, OffsetPlan, Shift};
 use milepost_kafka_admin::snapshot::Snapshot;
 use milepost_kafka_admin::time::write_time;
 use milepost_kafka_admin::{GroupFacts, shown_name};
@@ -18,7 +16,7 @@ use super::{restore, way_back};
 use crate::change::verdict::Named;
 use crate::change::{Options, Prepared};
 use crate::log::{Kind, Log, Operation, State, events};
-use crate::{Code, Error, Remark, Session};
+use crate::{Error, Session};
 
 /// Plans the undo if the group is a share group, or was one at its last operation and is gone. Returns `None`
 /// for any other group.
@@ -58,7 +56,7 @@ pub(super) fn plan(
         unfinished_attempts.push(attempt.clone());
     }
     let last = changes.pop().map(|(operation, _)| operation);
-    let before_last = changes.last().map(|(operation, _)| way_back::moves_of(operation, name));
+    let follows_skip = changes.last().is_some_and(|(earlier, _)| has_move_forward(earlier, name));
 
     // For a group that is gone, only the snapshot tells which kind it was.
     let found = with_snapshot(session, name, last);
@@ -76,17 +74,11 @@ pub(super) fn plan(
     ));
 
     let (change, _) = restore::plan_for_groups(session, &snapshot, std::slice::from_ref(name), options)?;
-    let ends_rescue = change.plans.iter().any(|plan| ends_rescue(plan, last, before_last.as_ref()));
-    if ends_rescue && options.is_unattended {
-        let message = format!("{shown}: nothing was changed, because the undo may skip records again");
-        let remedy = format!("to do it anyway, leave out --yes, or restore the snapshot {}", last.id);
-        return Err(Error::Refused(Remark::manual(Code::SkipsAgain, message, remedy)));
-    }
-
     warn_of_second_undo(session, &shown, Some(last), change_undone_by(last), id);
 
     let mut prepared = Prepared::new(session, options, Kind::Undo, change);
-    prepared.named = Some(Named::by_undo(ends_rescue));
+    // An undo, a restore, and the change after a skip are meant to bring records back.
+    prepared.named = Some(Named::by_undo(last.is_undo() || last.kind == Kind::Restore || follows_skip));
     prepared.undoes = Some(last.id.clone());
     prepared.finishes = unfinished_attempts;
     Ok(Some(prepared))
@@ -108,29 +100,8 @@ fn with_snapshot<'a>(
     Ok((last, session.store()?.load(name)?))
 }
 
-/// Whether the plan passes over records that the last operation has brought back. `before_last` is the change
-/// before that operation.
-fn ends_rescue(plan: &OffsetPlan, last: &Operation, before_last: Option<&way_back::Moves>) -> bool {
-    let mut forward = plan.moves.iter().filter(|planned| matches!(plan.shift(planned), Shift::Skips(1..)));
-
-    // An undo or a restore is meant to bring records back, so any move forward counts. So does the deletion
-    // of a start offset, after which a share group skips to the end by default.
-    if last.is_undo() || last.kind == Kind::Restore {
-        return forward.next().is_some() || !plan.forgets.is_empty();
-    }
-
-    // Any other operation has brought records back only if the change before it had skipped them.
-    let Some(before_last) = before_last else { return false };
-    forward.any(|planned| is_before_earlier_target(planned, before_last))
-}
-
-/// Whether an `earlier` change has moved this partition forward, and the group is now back before the target
-/// of that move.
-fn is_before_earlier_target(planned: &Move, earlier: &way_back::Moves) -> bool {
-    let Some(&[from, Some(to)]) = earlier.get(&planned.partition) else { return false };
-    // Without a start offset, the group may not have read any record of the partition. So that counts as
-    // before every offset.
-    let was_forward = from.is_none_or(|from| from < to);
-    let is_back = planned.old.as_ref().is_none_or(|present| present.offset < to);
-    was_forward && is_back
+/// Without a start offset, the group may not have read any record of the partition. So a first offset counts
+/// as a move forward too.
+fn has_move_forward(operation: &Operation, group: &str) -> bool {
+    way_back::moves_of(operation, group).values().any(|[from, to]| from < to)
 }

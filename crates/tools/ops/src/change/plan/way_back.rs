@@ -125,9 +125,14 @@ pub(super) fn warn_of_second_undo(
     let Some(change) = repeated else { return };
     let undone = if cause.is_some() { "an undo" } else { "an undo or another return to earlier offsets" };
     let message = format!("{name}: this takes back {undone}, and so repeats {change}");
-    let remedy = "to go further back, choose an earlier event with --event";
-    let code = if id.is_some() { Code::NamedRepeat } else { Code::RepeatsChange };
-    session.warn(Remark::manual(code, message, remedy));
+    session.warn(match id {
+        Some(_) => Remark::note(Code::NamedRepeat, message),
+        None => Remark::manual(
+            Code::RepeatsChange,
+            message,
+            "to go further back, choose an earlier event with --event",
+        ),
+    });
 }
 
 /// Loads the history of the groups that these plans change. A restore must work without one.

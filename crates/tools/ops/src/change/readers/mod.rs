@@ -190,7 +190,7 @@ impl ReaderChange {
         if let Some(finish) = &report.finish {
             report.notes.push(format!("to finish it: {finish}"));
         }
-        if let Some(undo) = &report.undo {
+        if let Some(undo) = report.unattended_undo() {
             report.notes.push(format!("to undo it: {undo}"));
         }
 
@@ -208,7 +208,7 @@ impl ReaderChange {
 impl Steps for ReaderChange {
     fn document(&self, report: &Report) -> Document {
         let moves = self.moves.iter().map(|planned| planned.document(&self.pipeline)).collect();
-        let commands = [report.snapshot.clone(), report.undo.clone(), report.finish.clone()];
+        let commands = [report.snapshot.clone(), report.unattended_undo(), report.finish.clone()];
         Document::Moves(Moves::new(moves, commands, report.records.as_deref()))
     }
 
@@ -259,11 +259,13 @@ impl Steps for ReaderChange {
         errors
     }
 
+    fn is_at_target(&self) -> bool {
+        self.shortfalls().is_empty()
+    }
+
     fn recheck(&mut self, _: bool) -> Result<(), Error> {
         Workers::new(READERS_AT_ONCE).try_map(changed(&mut self.moves), |planned| {
-            let checked = planned.recheck(&self.options);
-            checked
-                .map_err(|problem| problem.about(format!("nothing was changed: {}", planned.reader.address)))
+            planned.recheck(&self.options).map_err(|problem| problem.about(&planned.reader.address))
         })?;
         Ok(())
     }

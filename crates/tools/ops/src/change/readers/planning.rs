@@ -88,7 +88,7 @@ impl ReaderChange {
                 session.note(&format!("skipped {problem}"));
             }
             if choice == Choice::InSnapshot && !problems.is_empty() {
-                session.note("nothing was changed; to restore only some readers, name their addresses after the snapshot");
+                session.note("to restore only some readers, name their addresses after the snapshot");
             }
         }
         session.fail(problems)?;

@@ -13,8 +13,8 @@ use milepost_kafka_admin::plan::OffsetPlan;
 use milepost_kafka_admin::plan::watch::Verdict;
 use milepost_kafka_admin::recorded::words;
 use milepost_kafka_admin::{counted, shown_name};
+use milepost_model::Offset;
 use milepost_model::words::format_duration;
-use milepost_model::{Offset, PartitionIndex};
 
 use super::route::Route;
 use super::{Selected, plan_move};
@@ -22,9 +22,8 @@ use crate::change::further_moves::{FurtherMoves, Turn};
 use crate::change::groups::GroupChange;
 use crate::change::live::{POLL_INTERVAL, committed};
 use crate::change::request::Options;
-use crate::change::steps::Document;
 use crate::error::Error;
-use crate::log::Operation;
+use crate::log::{Operation, Subject, events};
 use crate::recorded::past;
 use crate::recorded::skipped::Skipped;
 use crate::session::Session;
@@ -55,8 +54,6 @@ pub(super) struct ReplayDriver<'a> {
     progressed_at: Instant,
     /// The time without progress after which the replay next reports a standstill.
     report_after: Duration,
-    /// Whether a member did not come back during the rewind.
-    lacks_member: bool,
     /// Whether only these polls can notice that somebody else moves the group.
     lacks_log: bool,
     /// The event of `--event`, which decides where the history comes from.
@@ -75,7 +72,6 @@ impl<'a> ReplayDriver<'a> {
         operation: &Operation,
     ) -> Self {
         let progressed_at = change.cluster.clock().instant();
-        let lacks_member = change.lacks_member();
         let rewind = &mut change.plans[0];
 
         let mut routes = BTreeMap::new();
@@ -103,7 +99,6 @@ impl<'a> ReplayDriver<'a> {
             repeated_count: 0,
             progressed_at,
             report_after: STANDSTILL,
-            lacks_member,
             lacks_log: skipped.lacks_log,
             named_event: skipped.named_event,
             members: BTreeSet::new(),
@@ -149,11 +144,7 @@ impl<'a> ReplayDriver<'a> {
                 verdicts.entry(partition.clone()).or_insert(Verdict::Returned(route.current));
             }
             for (partition, offset) in &self.proofs {
-                // A member that did not come back may still be working, so no commit proves that the rewind
-                // has held.
-                let verdict =
-                    if self.lacks_member { Verdict::Passed(*offset) } else { Verdict::Held(*offset) };
-                verdicts.insert(partition.clone(), verdict);
+                verdicts.insert(partition.clone(), Verdict::Held(*offset));
             }
         }
         // For a running group, the result has the caveat already.
@@ -357,7 +348,7 @@ impl<'a> ReplayDriver<'a> {
             result => result?,
         };
         let before = std::mem::replace(&mut self.routes, routes);
-        self.count_commits_before(&outcome.document.change, &before);
+        self.count_commits_before(&outcome.subjects, &before);
         self.own_commits.extend(commits);
         self.members.clear();
         self.progressed_at = self.session.clock.instant();
@@ -366,13 +357,12 @@ impl<'a> ReplayDriver<'a> {
 
     /// Adds what the group has committed between the last poll, which `before` has, and the pause of this
     /// move.
-    fn count_commits_before(&mut self, moved: &Document, before: &BTreeMap<TopicPartition, Route>) {
-        let Document::Offsets(change) = moved else { return };
-        for row in change.groups.iter().flat_map(|group| &group.partitions) {
-            let partition = TopicPartition::new(row.topic.as_str(), PartitionIndex(row.partition));
-            let Some((old, route)) = row.offsets.old_offset.zip(before.get(&partition)) else { continue };
+    fn count_commits_before(&mut self, moved: &[Subject], before: &BTreeMap<TopicPartition, Route>) {
+        let lanes = moved.iter().flat_map(|subject| &subject.lanes);
+        for (partition, [old, _]) in lanes.filter_map(events::offsets) {
+            let Some((old, route)) = old.zip(before.get(&partition)) else { continue };
             // The next poll counts from the target on.
-            self.repeated_count += route.repeated_until(Offset(old).min(self.routes[&partition].current));
+            self.repeated_count += route.repeated_until(old.min(self.routes[&partition].current));
         }
     }
 }

@@ -106,11 +106,8 @@ impl Replay {
         }
         let replay = Self::new(session, cluster, group, skipped, Selected::Skipped, options)?;
         if without_bad_record {
-            session.warn(Remark::manual(
-                Code::BadRecord,
-                "a consumer reads on until it has committed, so it may still reach the bad record and fail there",
-                "`milepost consume --skipped GROUP --without-bad-record` gets the records without that risk",
-            ));
+            let message = "a consumer reads on until it has committed, so it may still reach the bad record";
+            session.warn(Remark::note(Code::BadRecord, message));
         }
         Ok(replay)
     }
@@ -156,19 +153,9 @@ impl Replay {
         }
 
         report_bound(session, &group, count, distance - count);
-        let remedy = match selected {
-            Selected::Skipped => {
-                "if the consumer keeps the last value of each key, use `milepost group undo` instead"
-            }
-            Selected::Window { .. } => {
-                "if the consumer keeps the last value of each key, use `milepost group reset` instead"
-            }
-        };
-        session.warn(Remark::manual(
-            Code::OutOfOrder,
-            "old records then come after newer ones with the same key",
-            remedy,
-        ));
+        session
+            .warn(Remark::note(Code::OutOfOrder, "old records then come after newer ones with the same key"));
+
         let rewind = GroupChange::new(session, cluster, Gathered::default(), vec![plan])?;
         Ok(Self { rewind, options: options.clone(), skipped, selected, end: None })
     }
@@ -298,7 +285,7 @@ impl Steps for Replay {
         if self.subjects().iter().all(|subject| subject.state == State::Done) {
             let driver =
                 ReplayDriver::new(&mut self.rewind, &self.skipped, &self.selected, &self.options, operation);
-            self.end = Some(driver.run());
+            self.end = Some(driver.run().map_err(Error::after_write));
         }
     }
 
@@ -316,7 +303,7 @@ impl Steps for Replay {
                     "the replay has ended early; the group reads on from where it is, so records may repeat"
                         .to_owned(),
                 );
-                if let Some(undo) = &report.undo {
+                if let Some(undo) = report.unattended_undo() {
                     report.notes.push(format!(
                         "to return to the old position, without the records that are left: {undo}"
                     ));

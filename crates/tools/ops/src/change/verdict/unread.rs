@@ -9,7 +9,7 @@ use milepost_positions::{Measure, Quality, Unit};
 use super::Named;
 use crate::change::words::with_others;
 use crate::log::Kind;
-use crate::{Code, Remark, Remedy};
+use crate::{Code, Effect, Remark, Remedy};
 
 /// One move forward, with its verdict.
 pub(in crate::change) struct Judged {
@@ -118,7 +118,9 @@ impl Totals<'_> {
         {
             message += &format!("; the group may never have read {doubtful}");
         }
-        let remedy = if self.kind == Kind::Reset {
+        let remedy = if code.effect() == Effect::Note {
+            Remedy::None
+        } else if self.kind == Kind::Reset {
             Remedy::OnlyBack
         } else {
             Remedy::Manual("check that nobody needs them".to_owned())

@@ -9,11 +9,10 @@ use milepost_doctor::moment;
 use milepost_kafka_admin::{counted, shown_name};
 use milepost_model::Timestamp;
 
-use crate::documents::offset_change::{Group, OffsetChange, Partition, Seen, Written};
+use super::offset_change::{Group, OffsetChange, Partition, Seen, Written};
 
 /// A consumer that ignores a rewind commits the same offsets as one that has followed it.
-const CAUGHT_UP: &str =
-    "written, and the group has caught up; only the consumer's log shows whether it read the records again";
+const RETURNED: &str = "written, and the group is at or past its old offset again; only the consumer's log shows whether it read the records again";
 
 /// The results that a partition can have, in the order in which a line names them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,7 +68,7 @@ impl Status {
             Self::Watched(Seen::Passed) => {
                 format!("written, and the group has committed {records} past the target")
             }
-            Self::Watched(Seen::Returned) => CAUGHT_UP.to_owned(),
+            Self::Watched(Seen::Returned) => RETURNED.to_owned(),
             Self::Watched(Seen::AtEnd) => "written and assigned, nothing to read yet".to_owned(),
             Self::Watched(Seen::Assigned) => match partitions {
                 [only] => format!(
