@@ -48,6 +48,12 @@ impl TypedCommand {
         self
     }
 
+    /// Adds flags, unless the command has them already, or does not take them.
+    pub(crate) fn with_if_valid(self, flags: &[&str]) -> Self {
+        let longer = self.clone().with(flags);
+        if longer.is_valid() { longer } else { self }
+    }
+
     /// Removes a flag that has no value.
     pub(crate) fn without(mut self, flag: &str) -> Self {
         self.words.retain(|word| word != flag);

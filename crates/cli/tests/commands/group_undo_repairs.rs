@@ -247,9 +247,7 @@ fn the_undo_of_an_own_rescue_warns_with_the_offsets_and_needs_consent() {
 
 #[test]
 fn our_server_sees_where_a_new_group_begins() {
-    for (from, parts) in
-        [("earliest", &[][..]), ("latest", &["never have read t:0 (offsets 0 to 9)"])]
-    {
+    for (from, parts) in [("earliest", &[][..]), ("latest", &["never have read t:0 (offsets 0 to 9)"])] {
         let server = server();
         let config = server.folder.path().join("app.properties");
         std::fs::write(&config, "client.id=their-tool\n").unwrap();

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::commands::group_describe::server;
 use crate::commands::group_undo::{
-    assert_says, client, delete, reset, run_printed, server_with_hidden_log, server_without_history,
+    assert_says, client, delete, reset, run_printed, server_without_history,
 };
 use crate::commands::support::{Server, eventually};
 

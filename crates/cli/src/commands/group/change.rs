@@ -171,6 +171,10 @@ impl ChangeFlags {
         // printed.
         let printed = if is_noop { Ok(()) } else { plan_view::show_outcome(&self.report, &outcome) };
         self.tell_after_write(&outcome);
+        // A pause learns only during its write that a member stays busy.
+        if let [Error::Refused(refusal)] = &outcome.report.errors[..] {
+            return Err(Attempt::new(session, request, options).refuse(refusal));
+        }
         let is_unsettled = outcome.report.is_unsettled;
         Failure::report_all(outcome.report.errors)
             .map_err(|failure| if is_unsettled { failure.unsettled() } else { failure })?;

@@ -55,8 +55,21 @@ impl<'a> Attempt<'a> {
         explain(std::slice::from_ref(refusal), &commands)
     }
 
+    /// Returns the typed command with the choices that a person has made at the terminal since.
+    fn typed_command(&self) -> Option<TypedCommand> {
+        let mut typed = TypedCommand::new()?;
+        if self.options.live.is_some() {
+            typed = typed.with_if_valid(&["--live"]);
+        }
+        Some(match self.options.begin {
+            Some(Begin::Earliest) => typed.with_if_valid(&["--begin-at", "earliest"]),
+            Some(Begin::Latest) => typed.with_if_valid(&["--begin-at", "latest"]),
+            None => typed,
+        })
+    }
+
     fn commands_for_busy_member(&self, remedy: &Remedy) -> Vec<String> {
-        let Some(typed) = TypedCommand::new() else { return Vec::new() };
+        let Some(typed) = self.typed_command() else { return Vec::new() };
         let typed = typed.without("--assume-dead").without_value_of("--wait-for-members");
         let wait = match self.options.live.map(|live| live.missing_members) {
             Some(MissingMembers::WaitFor(waited)) if waited >= MissingMembers::LONG_WAIT => WAIT_MAX,
@@ -75,7 +88,9 @@ impl<'a> Attempt<'a> {
     /// the command, or `None` if there is no safe one.
     fn safe_command(mut self, mut remedies: Vec<Remedy>) -> Option<String> {
         let (quiet_session, _) = self.session.with_notes();
-        let mut command = TypedCommand::new()?;
+        let mut command = self.typed_command()?;
+        // Only the plan of a script is refused for lack of consent.
+        self.options.is_unattended = true;
         let mut applied = Vec::new();
         let mut purposes = Vec::new();
         for _ in 0..PLANS_MAX {

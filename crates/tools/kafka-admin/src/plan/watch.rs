@@ -14,6 +14,8 @@
 //! that the move has held. A late commit before the target overwrites the move, unless the next one is beyond
 //! the target.
 
+use std::ops::Range;
+
 use milepost_model::Offset;
 
 /// What was seen of one partition.
@@ -114,6 +116,15 @@ impl Watch {
     /// Only the first commit can be a late one, and a second comes only if records are left.
     fn expects_second_commit(&self, first: Offset) -> bool {
         self.commit_count == 1 && self.end.is_none_or(|end| first < end)
+    }
+
+    /// Returns the offsets that wait after the only commit since a rewind, if that commit may be a late one.
+    #[must_use]
+    pub fn after_doubtful_commit(&self) -> Option<Range<Offset>> {
+        match self.verdict {
+            Verdict::Returned(offset) if self.expects_second_commit(offset) => Some(offset..self.end?),
+            _ => None,
+        }
     }
 
     /// Whether a consumer has records to read, and only its next commit can show the result.
@@ -239,6 +250,7 @@ mod tests {
     fn a_late_commit_neither_proves_nor_fails_a_move() {
         let returned = watch(20, 10, &[(10, Assigned), (30, Assigned)]);
         assert!(returned.verdict == Verdict::Returned(Offset(30)) && returned.awaits_commit());
+        assert_eq!(returned.after_doubtful_commit(), Some(Offset(30)..Offset(100)));
         assert_eq!(verdict(20, 10, &[(30, Assigned), (15, Assigned)]), Verdict::Held(Offset(15)));
         assert!(!watch(20, 10, &[(30, Assigned), (40, Assigned)]).awaits_commit());
         assert_eq!(verdict(10, 20, &[(12, Assigned), (30, Assigned)]), Verdict::Passed(Offset(30)));

@@ -76,7 +76,9 @@ fn outside_log(plan: &OffsetPlan, planned: &Move, kind: Kind) -> Option<Remark> 
     let offset = planned.new.offset;
     if let Some(clamped) = planned.clamped {
         // The undo of an event has its own note of deleted records.
-        if kind == Kind::Undo && plan.share.is_none() && clamped.asked < offset {
+        let has_own_note = kind == Kind::Undo && plan.share.is_none() && clamped.asked < offset;
+        let is_empty = planned.log.is_some_and(|log| log.start.offset == log.end.offset);
+        if has_own_note || is_empty {
             return None;
         }
         let message = format!("{place}: offset {} is outside the log; using {offset}", clamped.asked);

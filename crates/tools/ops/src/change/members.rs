@@ -158,7 +158,11 @@ impl MembersChange {
             .expect("the group can have a guest");
         // The guest has begun to remove the members, so a failure from here on has had an effect.
         self.subject.state = State::Incomplete;
-        let pause_result = match pause.settle(&mut self.cluster, &mut running, self.live.missing_members) {
+        let pause_result = match Pause::settle(
+            &mut self.cluster,
+            &mut [(&pause, &mut running)],
+            self.live.missing_members,
+        ) {
             Err(error) => Err(error),
             Ok(()) => {
                 let began = self.session.clock.instant();

@@ -297,6 +297,7 @@ impl Prepared {
             return Err(Error::Refused(refusal));
         }
 
+        let planned_error_count = self.errors().len();
         let mut report = Report::default();
         let state = if self.is_noop() { State::Done } else { self.run(approval, &mut report, notify)? };
         self.steps.conclude(state, &mut report);
@@ -321,13 +322,19 @@ impl Prepared {
         report.warnings = self.collector.take_warnings();
         report.warnings.retain(|warning| !self.warnings.contains(warning));
         let is_new = |warning: &Remark| self.warnings.iter().all(|shown| shown.code != warning.code);
-        if report.warnings.iter().any(|warning| self.lacks_consent(warning) && is_new(warning)) {
-            report.is_unsettled = true;
-            report.errors.insert(0, Error::Failed("the change was written, but may not hold".to_owned()));
+        let has_doubt = report.warnings.iter().any(|warning| self.lacks_consent(warning) && is_new(warning));
+        if has_doubt && state != State::Unchanged {
+            let message = "the change was made, but a warning speaks against its result";
+            report.errors.insert(0, Error::Failed(message.to_owned()));
         }
+
+        // What the plan has left out fails its dry run too, but a script must not take it for a lost connection.
         let subjects = self.subjects();
-        let has_positions = subjects.iter().any(|subject| !subject.lanes.is_empty());
-        report.is_unsettled |= state == State::Incomplete && has_positions;
+        let is_written =
+            state != State::Unchanged && subjects.iter().any(|subject| !subject.lanes.is_empty());
+        let has_new_error = report.errors.len() > planned_error_count
+            || report.errors.iter().any(|error| matches!(error, Error::Unreachable(_)));
+        report.is_unsettled = is_written && (state == State::Incomplete || has_new_error);
 
         let warnings =
             self.expected.iter().chain(&self.warnings).chain(&report.warnings).map(Into::into).collect();

@@ -238,7 +238,6 @@ impl SkipSeries {
             } else {
                 self.last_result = self.row_in(&mut outcome.document.change).cloned();
             }
-            self.is_overwritten = outcome.report.is_unsettled;
             self.first.session.fail(outcome.report.errors)?;
         }
         Ok(())
@@ -382,6 +381,5 @@ impl Steps for SkipSeries {
             report.errors.push(Error::Failed(message));
         }
         report.errors.extend(self.failure.take());
-        report.is_unsettled = self.is_overwritten;
     }
 }

@@ -27,7 +27,7 @@ fn moves(operation: &Operation) -> impl Iterator<Item = [Option<Offset>; 2]> {
 
 /// A replay begins with a move back, or with a first offset. All its other moves go forward.
 fn is_rewind(operation: &Operation) -> bool {
-    moves(operation).any(|[from, to]| from.is_none() || to < from)
+    moves(operation).any(|[from, to]| from.is_none_or(|from| to.is_none_or(|to| to < from)))
 }
 
 fn targets_of_replay(session: &Session, rewind: &Operation) -> BTreeSet<Offset> {

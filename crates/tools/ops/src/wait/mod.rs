@@ -53,8 +53,10 @@ pub fn wait(session: &Session, names: &[String], until: Until<'_>) -> Result<(Gr
 
     let groups = find_groups(session, &mut cluster, &names, until)?;
     let mut waiting = Waiting { session, names: &names, groups, until, is_answered: true, begun, limit };
-    if waiting.run(&mut cluster)? && matches!(until, Until::CaughtUp(_)) {
-        skips::find(session, &mut cluster, &mut waiting.groups)?;
+    waiting.run(&mut cluster)?;
+    let mut at_end: Vec<_> = waiting.groups.iter_mut().filter(|group| group.remaining(until) == 0).collect();
+    if matches!(until, Until::CaughtUp(_)) && !at_end.is_empty() {
+        skips::find(session, &mut cluster, &mut at_end)?;
     }
 
     let errors = waiting.groups.iter().filter_map(|group| waiting.error(group)).collect();
@@ -185,12 +187,12 @@ struct Waiting<'a> {
 }
 
 impl Waiting<'_> {
-    /// Polls the groups. Returns whether all have got there within the limit.
-    fn run(&mut self, cluster: &mut Cluster) -> Result<bool, Error> {
+    /// Polls the groups until all have got there, or the time is over.
+    fn run(&mut self, cluster: &mut Cluster) -> Result<(), Error> {
         self.find_last_records(cluster)?;
         let total = self.remaining();
         if total == 0 {
-            return Ok(true);
+            return Ok(());
         }
 
         let names = few(self.names.iter().copied());
@@ -215,7 +217,7 @@ impl Waiting<'_> {
                 // Brokers restart during a long wait.
                 Err(error) if error.is_transient() => {
                     if clock.since(self.begun) >= self.limit {
-                        return Ok(self.remaining() == 0);
+                        return Ok(());
                     }
                 }
                 Err(error) => return Err(error.into()),
@@ -227,7 +229,7 @@ impl Waiting<'_> {
                 fewest = remaining;
             }
             if remaining == 0 || time_left.is_zero() {
-                return Ok(remaining == 0);
+                return Ok(());
             }
             if clock.since(reported_at) >= report_after {
                 let left = counted(remaining, noun);

@@ -36,7 +36,11 @@ impl Passed {
 }
 
 /// Notes for each group the partitions in which it has not read its way to the end.
-pub(super) fn find(session: &Session, cluster: &mut Cluster, groups: &mut [Awaited]) -> Result<(), Error> {
+pub(super) fn find(
+    session: &Session,
+    cluster: &mut Cluster,
+    groups: &mut [&mut Awaited],
+) -> Result<(), Error> {
     let names: Vec<&str> = groups.iter().map(|group| group.name.as_str()).collect();
     let now = collect::gather(cluster, &Needs { groups: &names, ..Needs::default() })?;
     let found = load_history(session, cluster, &names)?;

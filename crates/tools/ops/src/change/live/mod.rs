@@ -7,8 +7,8 @@
 //!
 //! 1. **Find** (`running.rs`), for the plan and again after the approval. It refuses a group whose members
 //!    may not survive a pause.
-//! 2. **Pause** (`pause.rs`). A removed member works on until it notices its removal, so the pause waits
-//!    until all members are back, and none commits any more.
+//! 2. **Pause** (`pause.rs`, `busy.rs`). A removed member works on until it notices its removal, so the
+//!    pause waits until all members are back, and none commits any more.
 //! 3. **Rebase.** The group has committed while a person read the plan, so the plan gets the present offsets.
 //!    The targets stay, unless the group has passed a forward target by itself. An offset that has gone back
 //!    refuses the change, which could skip more than shown. So does one that other members have moved
@@ -38,6 +38,7 @@
 //! removed consumer forgets its position, and may skip what arrives during the pause. The guest commits a
 //! start there if it can, and `ends.rs` saves the ends of the other such logs.
 
+mod busy;
 mod ends;
 mod pause;
 mod running;
@@ -218,10 +219,9 @@ impl LiveMoves {
         for group in self.groups.values_mut() {
             group.pause = Pause::begin(&self.session, cluster, &group.running, Purpose::Move)?;
         }
-        for group in self.groups.values_mut() {
-            let Some(pause) = &group.pause else { continue };
-            pause.settle(cluster, &mut group.running, self.live.missing_members)?;
-        }
+        let paused =
+            self.groups.values_mut().filter_map(|group| Some((group.pause.as_ref()?, &mut group.running)));
+        Pause::settle(cluster, &mut Vec::from_iter(paused), self.live.missing_members)?;
 
         for (index, plan) in plans.iter_mut().enumerate() {
             if plan.is_noop() {
@@ -333,9 +333,11 @@ impl LiveMoves {
             }
             if needs_watch && watch_result.is_ok() {
                 plans[*index].verdicts = Some(watches.verdicts());
+                watches.warn(&self.session, running);
                 // A shorter watch may end between two commits.
-                let has_waited = self.live.watch.is_none_or(|limit| limit >= QUIET_WATCH);
-                watches.warn(&self.session, running, has_waited);
+                if self.live.watch.is_none_or(|limit| limit >= QUIET_WATCH) {
+                    watches.warn_of_late_commits(&self.session, cluster, &running.group)?;
+                }
             }
         }
 
@@ -362,15 +364,20 @@ impl LiveMoves {
 
         let begun = cluster.clock().instant();
         let mut assigned_at: Option<Instant> = None;
+        let mut returned_at: Option<Instant> = None;
         let mut shown_at: Option<Instant> = None;
         while !self.session.stop.is_set() {
             // The time is taken before the look, so that the last look covers the whole limit.
-            let watched_for = assigned_at.map(|time| cluster.clock().since(time));
+            let watched_for =
+                assigned_at.map(|time| cluster.clock().since(time.max(returned_at.unwrap_or(time))));
             for group in self.groups.values_mut() {
                 group.watches.look(cluster, &group.running.group, None)?;
             }
 
-            if self.any_group(Watches::lacks_result) {
+            // Only a second commit shows whether the first one after a rewind was late, so it gets the same time.
+            if returned_at.is_none() && self.any_group(Watches::has_doubtful_commit) {
+                returned_at = Some(cluster.clock().instant());
+            } else if self.any_group(Watches::lacks_result) {
                 let limit = if self.any_group(Watches::awaits_commit) { commit_limit } else { quiet_limit };
                 if watched_for.is_some_and(|time| time >= limit) {
                     return Ok(());

@@ -8,33 +8,26 @@
 //! joins a classic group, or a group with that protocol gains a partition.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use milepost_client::groups::{Committed, GroupDescription, GroupKind, MemberDescription, describe_one};
+use milepost_client::groups::{Committed, GroupDescription, describe_one};
 use milepost_client::guest::{Committer, Guest, Purpose};
 use milepost_client::{ClientError, Cluster, Metadata, TopicPartition};
 use milepost_kafka_admin::{PartitionFacts, Position, counted, gather, shown_name};
 use milepost_model::Offset;
-use milepost_model::words::format_duration;
 
+use super::busy::MemberWait;
 use super::running::RunningGroup;
 use super::{POLL_INTERVAL, committed};
 use crate::change::request::MissingMembers;
-use crate::change::words::with_others;
-use crate::{Code, Error, PlantedBug, Remark, Remedy, Session};
-
-/// How long the members get to notice their removal: more than two heartbeat intervals of either protocol.
-const RETURN_TIMEOUT: Duration = Duration::from_secs(12);
-/// For how long the members must be back without a commit. Some clients join again in the background, and go
-/// on committing the records of their old batch.
-const QUIET_TIME: Duration = Duration::from_secs(3);
+use crate::{Error, Session};
 
 /// A guest in a running group. Dropping the pause makes the guest leave, which frees the group.
 pub(in crate::change) struct Pause {
-    session: Session,
+    pub(super) session: Session,
     group: String,
     guest: Guest,
-    begun: Instant,
+    pub(super) begun: Instant,
 }
 
 impl Pause {
@@ -55,80 +48,35 @@ impl Pause {
         }))
     }
 
-    /// Waits until no member is busy, because a removed member works on until it notices. It also commits a
-    /// start in partitions without an offset.
+    /// Waits until no member of these groups is busy, because a removed member works on until it notices. It
+    /// also commits a start in partitions without an offset.
     pub(in crate::change) fn settle(
-        &self,
         cluster: &mut Cluster,
-        running: &mut RunningGroup,
+        groups: &mut [(&Self, &mut RunningGroup)],
         policy: MissingMembers,
     ) -> Result<(), Error> {
-        self.check(cluster)?;
-        self.pin(cluster, &running.pinned.clone(), running)?;
-        self.wait_for_members(cluster, running, policy)?;
-        self.pin(cluster, &running.chosen.clone(), running)
-    }
+        let mut waits = Vec::new();
+        for (pause, running) in &mut *groups {
+            pause.check(cluster)?;
+            pause.pin(cluster, &running.pinned.clone(), running)?;
+            waits.push(MemberWait::new(cluster, pause, &running.group, policy)?);
+        }
 
-    /// A member is busy until it has joined again, and while its commits change an offset. If one stays busy,
-    /// this refuses the change.
-    fn wait_for_members(
-        &self,
-        cluster: &mut Cluster,
-        running: &RunningGroup,
-        policy: MissingMembers,
-    ) -> Result<(), Error> {
-        let group = shown_name(&self.group);
-        let clock = &self.session.clock;
-        let (limit, mut assumes_dead) = match policy {
-            MissingMembers::WaitFor(limit) => (limit, false),
-            MissingMembers::AreDead => (MissingMembers::DEFAULT_WAIT, true),
-        };
-        let mut offsets = committed(cluster, &self.group)?;
-        let mut quiet_since = clock.instant();
-        let mut is_announced = false;
         loop {
-            let waited = clock.since(self.begun);
-            let is_overdue = waited >= RETURN_TIMEOUT;
-            let description = self.check(cluster)?;
-            let missing = missing_members(running, &description);
-            assumes_dead |= is_overdue && missing.is_some() && self.session.reporter.is_told_to_go_on();
-            let earlier = std::mem::replace(&mut offsets, committed(cluster, &self.group)?);
-            let has_commit =
-                has_moved(&earlier, &offsets) && !self.session.planted.is(PlantedBug::CommitsInPauseIgnored);
-
-            let busy = match missing {
-                Some(missing) if !(assumes_dead && is_overdue) => {
-                    Some((missing, "has not come back", Remedy::AssumeDead))
-                }
-                _ if has_commit => Some(("a member".to_owned(), "still commits", Remedy::WaitForMembers)),
-                _ => None,
-            };
-            // A classic group should also have finished its rebalance, but that gets only the usual time.
-            let is_rebalancing = description.kind == GroupKind::Classic && description.state != "Stable";
-            if busy.is_some() || (is_rebalancing && !is_overdue) {
-                quiet_since = clock.instant();
+            let mut is_quiet = true;
+            for (wait, (pause, running)) in waits.iter_mut().zip(&*groups) {
+                is_quiet &= wait.poll(cluster, pause, running)?;
             }
-            if clock.since(quiet_since) >= QUIET_TIME {
-                return Ok(());
-            }
-
-            if let Some((member, what, remedy)) = busy {
-                let limit_text = format_duration(limit);
-                if waited >= limit {
-                    let message = format!(
-                        "{group}: {member} {what} after {limit_text}; until it has finished, another member may work beside it"
-                    );
-                    return Err(Error::Refused(Remark::new(Code::MemberBusy, message, remedy)));
-                }
-                if is_overdue && !is_announced {
-                    self.session.status(&format!(
-                        "{group}: waiting up to {limit_text} for {member}, which may still be working"
-                    ));
-                    is_announced = true;
-                }
+            if is_quiet {
+                break;
             }
             cluster.pause(POLL_INTERVAL)?;
         }
+
+        for (pause, running) in groups {
+            pause.pin(cluster, &running.chosen.clone(), running)?;
+        }
+        Ok(())
     }
 
     /// Commits these offsets where the group has committed nothing since, so that they are exposed no more.
@@ -237,44 +185,12 @@ impl Pause {
     }
 }
 
-/// Whether a commit has changed an offset. A commit of the same offset shows no work.
-fn has_moved(
-    earlier: &BTreeMap<TopicPartition, Committed>,
-    now: &BTreeMap<TopicPartition, Committed>,
-) -> bool {
-    now.iter().any(|(partition, commit)| earlier.get(partition).is_none_or(|old| old.offset != commit.offset))
-}
-
 /// Whether a partition was created between two answers of metadata. A topic with another id was deleted and
 /// recreated.
 fn is_new_partition(partition: &TopicPartition, before: &Metadata, now: &Metadata) -> bool {
     let Some(old_topic) = before.topic(&partition.topic) else { return true };
     let is_recreated = now.topic(&partition.topic).is_some_and(|topic| topic.id != old_topic.id);
     is_recreated || !old_topic.partitions.iter().any(|old| old.index == partition.partition)
-}
-
-/// Names the members that have not joined again, as in "member app on 10.0.0.1 and 2 more members". Returns
-/// `None` if all are back.
-///
-/// Members return with new ids, so only their instances, clients and hosts tell them apart. A count would not
-/// do: a deployment can add a member while a busy one is away.
-fn missing_members(running: &RunningGroup, now: &GroupDescription) -> Option<String> {
-    let is_same = |old: &MemberDescription, new: &MemberDescription| {
-        old.instance_id == new.instance_id && old.client_id == new.client_id && old.host == new.host
-    };
-    let mut missing: Vec<&MemberDescription> = running.description.members.iter().collect();
-    // Among members that look alike, one with partitions is more likely to be the busy one. So those are
-    // sorted last, and matched last.
-    missing.sort_by_key(|member| !member.assigned.is_empty());
-    for member in now.consumers() {
-        if let Some(index) = missing.iter().position(|old| is_same(old, member)) {
-            missing.remove(index);
-        }
-    }
-    let member = missing.last()?;
-    let name = member.instance_id.as_ref().unwrap_or(&member.client_id);
-    let first = format!("member {} on {}", shown_name(name), member.host.trim_start_matches('/'));
-    Some(with_others(first, missing.len() - 1, "more member"))
 }
 
 impl Drop for Pause {

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use milepost_client::groups::describe_one;
-use milepost_client::{Cluster, TopicPartition};
+use milepost_client::{Cluster, TopicPartition, record_counts};
 use milepost_kafka_admin::execute::Outcome;
 use milepost_kafka_admin::plan::OffsetPlan;
 use milepost_kafka_admin::plan::watch::{Look, Readers, Verdict, Watch};
@@ -62,6 +62,10 @@ impl Watches {
     /// Whether a commit is still due in some partition. A group without members makes none.
     pub(super) fn awaits_commit(&self) -> bool {
         self.has_members && self.any_partition(Watch::awaits_commit)
+    }
+
+    pub(super) fn has_doubtful_commit(&self) -> bool {
+        self.any_partition(|watch| watch.after_doubtful_commit().is_some())
     }
 
     pub(super) fn has_unassigned(&self) -> bool {
@@ -138,9 +142,8 @@ impl Watches {
         self.partitions.iter().map(|(partition, watch)| (partition.clone(), watch.verdict)).collect()
     }
 
-    /// Says what has become of the group during the watch. `has_waited` says that a consumer which reads
-    /// would have committed again.
-    pub(super) fn warn(&self, session: &Session, running: &RunningGroup, has_waited: bool) {
+    /// Says what has become of the group during the watch.
+    pub(super) fn warn(&self, session: &Session, running: &RunningGroup) {
         let group = shown_name(&running.group);
         if let Some(host) = &self.other_guest {
             let message = format!(
@@ -156,14 +159,33 @@ impl Watches {
             );
             session.warn(Remark::note(Code::MembersGone, message));
         }
-        for (partition, watch) in &self.partitions {
-            if has_waited && matches!(watch.verdict, Verdict::Returned(_)) && watch.awaits_commit() {
-                let message = format!(
-                    "{group} {partition}: the only commit since the rewind may be from before it, and a restart would then lose the rewind"
-                );
-                let remedy = "check the consumer's output before you restart it";
-                session.warn(Remark::manual(Code::LateCommit, message, remedy));
-            }
+    }
+
+    /// Warns where records wait after the only commit since a rewind. A consumer that reads would have committed them.
+    pub(super) fn warn_of_late_commits(
+        &self,
+        session: &Session,
+        cluster: &mut Cluster,
+        group: &str,
+    ) -> Result<(), Error> {
+        if !self.has_doubtful_commit() {
+            return Ok(());
         }
+        let ranges: Vec<_> = self
+            .partitions
+            .iter()
+            .filter_map(|(partition, watch)| Some((partition.clone(), watch.after_doubtful_commit()?)))
+            .collect();
+        let counts = record_counts::in_ranges(cluster, &ranges, 0)?;
+        // Most consumers never commit past the marker of the last transaction.
+        for ((partition, _), _) in ranges.iter().zip(counts).filter(|(_, count)| *count != Some(0)) {
+            let message = format!(
+                "{} {partition}: the only commit since the rewind may be from before it, and a restart would then lose the rewind",
+                shown_name(group)
+            );
+            let remedy = "check the consumer's output before you restart it";
+            session.warn(Remark::manual(Code::LateCommit, message, remedy));
+        }
+        Ok(())
     }
 }

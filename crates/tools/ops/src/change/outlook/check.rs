@@ -314,7 +314,8 @@ fn expiring_targets(facts: &Facts<'_>, topic: &str, starts: &[Start<'_>]) -> Opt
          the group then skips all that waits there",
         shown_name(&facts.group.group)
     );
-    Some(Remark::manual(Code::Retention, message, "raise retention.ms first, or choose a later target"))
+    let remedy = format!("raise retention.ms first, or choose a time after {}", moment(until));
+    Some(Remark::manual(Code::Retention, message, remedy))
 }
 
 /// Tells of a topic that deletes the group's next record before the promised time is over.

@@ -103,5 +103,7 @@ fn with_snapshot<'a>(
 /// Without a start offset, the group may not have read any record of the partition. So a first offset counts
 /// as a move forward too.
 fn has_move_forward(operation: &Operation, group: &str) -> bool {
-    way_back::moves_of(operation, group).values().any(|[from, to]| from < to)
+    way_back::moves_of(operation, group)
+        .values()
+        .any(|[from, to]| to.is_some_and(|to| from.is_none_or(|from| from < to)))
 }
