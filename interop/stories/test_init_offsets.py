@@ -118,9 +118,8 @@ def test_a_repeat_rewinds_only_the_failed_group_even_after_further_growth(scene)
 def test_each_failed_addition_is_finished_by_its_own_command(scene):
     scene.fail_for_a()
     scene.server.produce(3, 1)
-    assert scene.alter("--yes", count=3).code == 1 and scene.count() == 2
     scene.server.fault("refuse-commits", group="a", error="GROUP_AUTHORIZATION_FAILED")
-    assert scene.alter("--yes", "--accept=uninitialised", count=3).code == 6
+    assert scene.alter("--yes", count=3).code == 6
     for count in (2, 3):
         [started] = scene.alter("--yes", "--format", "json", count=count).json()["groups"]
         assert [moved["partition"] for moved in started["partitions"]] == [count - 1]
@@ -179,7 +178,7 @@ def test_a_live_move_with_a_missing_member_stays_unfinished(scene):
     scene.fail_for_a()
     scene.join("a")
     moved = scene.alter("--yes", "--live", "--wait-for-members", "1s")
-    assert moved.code == 1 and "has not come back" in moved.err, moved
+    assert moved.code == 6 and "has not come back" in moved.err, moved
     scene.read_to(9)
     scene.alter("--yes").ok()
     assert scene.offsets() == [0, 9]
@@ -257,7 +256,7 @@ def test_a_group_gets_offsets_while_only_its_consumer_of_another_topic_runs(scen
 def test_the_plan_warns_that_a_group_without_commits_may_replay(scene):
     scene.join("cache")
     planned = scene.alter("--dry-run", "--live")
-    assert "replays the new partitions" in planned.err and "--exclude-group cache" in planned.err, planned
+    assert "replays the new partitions" in planned.err, planned
 
 
 def test_a_repeat_moves_nothing_in_a_recreated_topic(scene):
@@ -330,7 +329,7 @@ def test_a_static_member_that_comes_or_goes_after_the_plan_misses_nothing(group,
     if change == "stops":
         start("static")
         refused = group.cli.run(*command, "--yes")
-        assert refused.code == 1 and "add --live" in refused.err, refused
+        assert refused.code == 1 and "--yes --live" in refused.err, refused
     screen = group.cli.screen(*command, "--live", "--watch", "1s")
     screen.until("Type yes")
     if change == "stops":

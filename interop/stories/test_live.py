@@ -61,7 +61,7 @@ def test_a_live_move_is_a_reset_that_can_be_undone(group, mode):
     # A cooperative librdkafka that is removed within a rebalance abandons a member id, for which the group waits 45 s.
     wait_until(lambda: [bool(member["assigned"]) for member in group.members()] == [True, True])
     refused = group.run("reset", "20", "--all-topics", "--yes")
-    assert refused.code == 1 and "add --live" in refused.err, refused
+    assert refused.code == 1 and "--yes --live" in refused.err, refused
 
     moved = group.run("reset", "20", "--all-topics", "--live", "--watch", PATIENT, "--yes")
     assert "past the target" in moved.ok() and "repeats in all partitions" in moved.err, moved
@@ -146,7 +146,7 @@ def test_a_move_fails_if_the_program_commits_its_own_offsets(group, target, by_a
     group.blocked |= {5, 20}
     name = f"kafka://{group.server.bootstrap}/{group.name}" if by_address else group.name
     moved = group.cli.run("group", "reset", name, target, "--topic", group.name, "--live", "--yes")
-    assert moved.code == 1 and "verified" not in moved.out, moved
+    assert moved.code == 6 and "verified" not in moved.out, moved
 
 
 def test_the_snapshot_has_the_offsets_of_the_pause(group):
@@ -229,7 +229,7 @@ def test_kafka_streams_is_evicted_and_goes_on(group, pytestconfig, tmp_path):
     counted = Counted(group.server, sink, 1)
     try:
         counted.wait_for(10)
-        moved = group.move("reset", "6", "--topic", group.name)
+        moved = group.move("reset", "6", "--topic", group.name, "--accept=streams-state")
         assert moved.code == 0 and "state stores" in moved.err, moved
         counted.wait_for(14)
         assert counted.counts == {str(number): 1 if number < 6 else 2 for number in range(10)}
@@ -329,11 +329,11 @@ def test_a_partition_that_is_added_in_a_pause_is_read_from_its_start(group, is_r
 
 def test_a_topic_that_a_deployment_adds_in_a_pause_is_read_from_its_start(group):
     group.ask(wire.joined_member, 240_000)
-    pause = group.cli.start("group", "pause", group.name, "--for", "1h", "--yes")
+    pause = group.cli.start("group", "pause", group.name, "--for", "1h", "--assume-dead", "--yes")
     wait_until(lambda: "paused by" in group.run("describe").err)
     group.consume(policy="latest")
     group.reach(0)
-    wait_for_note(pause, "milepost keeps the partitions")
+    wait_for_note(pause, "paused for")
     group.write(5)
     pause.stop().ok()
     group.judge()

@@ -281,25 +281,25 @@ def test_no_other_member_works_beside_a_busy_one(app):
 
 
 @programs("aiokafka")
-@pytest.mark.parametrize("wait", ["4s", PATIENT])
-def test_a_rewind_waits_for_a_member_that_commits_each_record_of_its_old_batch(app, wait):
+@pytest.mark.parametrize(("seconds", "watch", "code"), [(2, "10s", 6), (0.3, PATIENT, 0)])
+def test_a_rewind_has_not_held_while_a_member_commits_each_record_of_its_old_batch(app, seconds, watch, code):
     app.commits_each_record = True
     app.write(40)
     app.start("first")
     app.reach(40)
-    app.handlers.seconds = 0.5
-    app.write(30)
+    app.handlers.seconds = seconds
+    app.write(BATCH)
     wait_until(lambda: 41 in app.handlers.got())
 
-    moved = app.reset(0, "--wait-for-members", wait, "--watch", "1s").end()
+    moved = app.reset(0, "--watch", watch).end()
     app.handlers.seconds = HANDLER_SECONDS
-    is_refused = wait != PATIENT
-    assert moved.code == int(is_refused) and ("still commits" in moved.err) == is_refused, moved
-    if not is_refused:
+    assert moved.code == code and ("late-commit" in moved.out) == bool(code), moved
+    # Only after a success does the rewind survive a restart.
+    if code == 0:
         app.processes[0].terminate()
         app.start("restarted")
-    app.judge(replays=UpTo(30 if is_refused else 80))
-    assert (set(range(40)) <= set(app.check.replayed())) != is_refused
+    app.judge(replays=UpTo(40 + 2 * BATCH))
+    assert set(range(40)) <= set(app.check.replayed())
 
 
 @programs(*BLOCKING)
@@ -441,8 +441,7 @@ def test_a_rewind_that_a_late_commit_and_a_restart_lose_has_not_held(app):
 @programs(*BLOCKING)
 def test_a_pause_is_none_until_the_busy_member_is_back(app):
     gate = app.busy_at(70)
-    pause = Command(app, "pause", "--for", "1h")
-    pause.wait_for("milepost keeps the partitions")
+    pause = Command(app, "pause", "--for", "1h", "--wait-for-members", "2m")
     pause.wait_for("member first on")
     sleep_at_least(3, "the pause gets time to claim success, which it must not do")
     assert "paused" not in pause.said()

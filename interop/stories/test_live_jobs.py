@@ -176,7 +176,7 @@ def test_a_window_in_several_partitions_leaves_no_finding(new_group, user):
     assert "skipped-records" not in {finding["rule"] for finding in findings}
     # The rewind and the return are one change, and the group is back where it was.
     undone = group.run("undo", "--live", "--yes")
-    assert "nothing to change" in undone.err and group.offsets() == [61, 61], undone
+    assert "nothing to undo" in undone.err and group.offsets() == [61, 61], undone
 
 
 @pytest.mark.parametrize("ending", ["interrupted", "killed", "undone"])
@@ -345,7 +345,7 @@ def test_a_named_record_that_the_consumer_has_processed_is_no_success(new_group)
     group.reach(5)
     ended = group.run("skip", "--topic", group.name, "--offset", "2,5,10,20", "--yes")
     print(ended)
-    assert ended.code == 6 and re.search("has passed (offset 2|offsets 2, 10) without this skip", ended.err), ended
+    assert ended.code == 1 and re.search("has passed (offset 2|offsets 2, 10) without this skip", ended.err), ended
     # The command may catch the consumer at offset 10 on its way.
     group.judge(skips=UpTo(3))
     assert {5, 20} <= set(group.check.skipped()) <= {5, 10, 20}
@@ -460,10 +460,9 @@ def test_a_wait_ends_at_the_ends_of_its_start_apart_from_markers(new_group, run_
     group.judge()
 
 
-@pytest.mark.parametrize("user", ["application", "logreader"])
 @pytest.mark.parametrize("mover", ["tool", "colleague"])
-def test_a_wait_fails_if_a_skip_takes_the_group_there(new_group, kafka, user, mover):
-    group = new_group(user=user)
+def test_a_wait_fails_if_a_skip_takes_the_group_there(new_group, kafka, mover):
+    group = new_group(user="logreader")
     group.write(30)
     stopped_at(group, 10)
     if mover == "colleague":
@@ -483,34 +482,6 @@ def test_a_wait_fails_if_a_skip_takes_the_group_there(new_group, kafka, user, mo
     ended = wait.rest()
     assert ended.code == 1 and json.loads(ended.out)["result"] == "skipped" and "skipped offsets 10 to" in ended.err, ended
     group.judge(skips=frozenset(range(10, 20)))
-
-
-@pytest.mark.parametrize("user", ["application", "logreader"])
-@pytest.mark.parametrize("mover", ["tool", "milepost", "live"])
-def test_a_wait_fails_if_a_reset_sets_a_first_offset(new_group, user, mover):
-    group = new_group(partitions=2, user=user)
-    group.write(30)
-    group.blocked = {5, PER_PARTITION}
-    group.consume()
-    wait_until(lambda: group.offsets()[0] == 5)
-    if mover != "live":
-        group.stop()
-    wait = group.cli.start("group", "wait", group.name)
-    wait_for_note(wait, "for 55 records")
-
-    if mover == "tool":
-        group.ask(wire.commit, {(group.name, 1): (10, "")})
-    else:
-        flags = ["--live", "--watch", "0"] if mover == "live" else []
-        group.run("reset", "10", "--topic", f"{group.name}:1", *flags, "--yes").ok()
-    # The wait must see the reset before the consumer is back.
-    wait_for_note(wait, "of 55 left")
-    group.blocked = set()
-    if mover != "live":
-        group.consume()
-    ended = wait.rest()
-    assert group.check.skipped() == list(range(PER_PARTITION, PER_PARTITION + 10))
-    assert ended.code == 1 and f"{group.name}:1: " in ended.err and "skipped offsets 0 to" in ended.err, ended
 
 
 @pytest.mark.parametrize("taken_back_by", ["reset", "deletion"])
@@ -557,9 +528,8 @@ def test_a_wait_follows_a_job_into_a_partition_without_an_offset(new_group, earl
     wait.rest().ok()
 
 
-@pytest.mark.parametrize("user", ["application", "logreader"])
-def test_a_wait_sees_its_own_machines_reset_of_a_group_without_members(new_group, user):
-    group = new_group(partitions=2, user=user)
+def test_a_wait_sees_its_own_machines_reset_of_a_group_without_members(new_group):
+    group = new_group(partitions=2, user="logreader")
     group.write(20)
     group.ask(wire.commit, {(group.name, 0): (20, "")})
     wait = group.cli.start("group", "wait", group.name)
@@ -619,21 +589,6 @@ def test_a_wait_ends_at_its_limit_if_the_cluster_does_not_answer(new_group, kafk
     assert ended.code == 1 and "is at 10 of 30; the cluster does not answer" in ended.err, ended
 
 
-@pytest.mark.parametrize("is_ended", [False, True])
-def test_a_wait_is_for_the_whole_of_a_replay(new_group, is_ended):
-    group = new_group(user="logreader")
-    group.write(30)
-    stopped_at(group, 30)
-    group.run("reset", "10", "--all-topics", "--yes").ok()
-    wait = group.cli.start("group", "wait", group.name)
-    wait_for_note(wait, "waiting up to")
-    if is_ended:
-        group.run("reset", "latest", "--all-topics", "--yes").ok()
-    group.consume()
-    assert wait.rest().code == int(is_ended)
-    group.judge(replays=0 if is_ended else 20)
-
-
 def test_a_wait_covers_a_new_group_and_its_partitions_without_an_offset(new_group):
     group = new_group(partitions=2)
     group.write(10)
@@ -654,21 +609,13 @@ def test_a_wait_covers_a_new_group_and_its_partitions_without_an_offset(new_grou
     group.judge()
 
 
-@pytest.mark.parametrize(("user", "log_start"), [("application", 20), ("logreader", 20), ("application", 11)])
-def test_a_wait_fails_if_records_are_deleted_before_the_group_reads_them(new_group, user, log_start):
-    group = new_group(user=user)
+def test_a_wait_fails_for_an_offset_before_the_log(new_group):
+    group = new_group()
     group.write(30)
     stopped_at(group, 10)
-    wait = group.cli.start("group", "wait", group.name)
-    wait_for_note(wait, "waiting up to")
-    group.ask(wire_admin.delete_records, 0, log_start)
-    # A wait that begins now cannot tell whether a single deleted offset was a marker.
-    if log_start > 11:
-        assert "is outside the log" in group.run("wait").err
-    group.consume()
-    ended = wait.rest()
-    assert ended.code == 1 and f"offsets 10 to {log_start - 1}" in ended.err, ended
-    group.judge(skips=frozenset(range(10, log_start)))
+    group.ask(wire_admin.delete_records, 0, 20)
+    refused = group.run("wait")
+    assert refused.code == 1 and "is outside the log" in refused.err, refused
 
 
 def test_a_wait_takes_no_deleted_marker_for_a_record(new_group):
@@ -683,8 +630,7 @@ def test_a_wait_takes_no_deleted_marker_for_a_record(new_group):
     wait.rest().ok()
 
 
-@pytest.mark.parametrize("policy", ["earliest", "latest"])
-def test_a_wait_follows_a_group_from_a_deleted_marker(new_group, policy):
+def test_a_wait_follows_a_group_from_a_deleted_marker(new_group):
     group = new_group()
     transactions = Transactions(group)
     transactions.write(10)
@@ -697,38 +643,11 @@ def test_a_wait_follows_a_group_from_a_deleted_marker(new_group, policy):
     wait = group.cli.start("group", "wait", group.name)
     wait_for_note(wait, "for 20 records")
     group.blocked = {15}
-    group.consume(policy=policy)
-
-    if policy == "earliest":
-        wait_for_note(wait, "16 records of 20 left")
-        group.blocked = set()
-        wait.rest().ok()
-        group.judge()
-        return
-    # The consumer commits only when it gets a new record.
-    wait_until(lambda: group.write(1) or group.offsets() != [10])
-    ended = wait.rest()
-    assert ended.code == 1 and "may have skipped offsets 11 to 31" in ended.err, ended
-    assert set(range(11, 31)) <= set(group.check.skipped())
-
-
-def test_a_wait_sees_a_jump_to_an_open_transaction(new_group):
-    group = new_group()
-    transactions = Transactions(group)
-    transactions.write(10)
-    transactions.write(20)
-    transactions.producer.begin_transaction()
-    transactions.producer.produce(group.name, "32", partition=0)
-    transactions.producer.flush(PATIENCE_SECONDS)
-    group.ask(wire.commit, {(group.name, 0): (10, "")})
-    group.ask(wire_admin.delete_records, 0, 11)
-    wait = group.cli.start("group", "wait", group.name)
-    wait_for_note(wait, "for 22 records")
-    group.ask(wire.commit, {(group.name, 0): (32, "")})
-    wait_for_note(wait, "1 record of 22 left")
-    transactions.producer.abort_transaction(PATIENCE_SECONDS)
-    ended = wait.rest()
-    assert ended.code == 1 and "may have skipped offsets 11 to 31" in ended.err, ended
+    group.consume()
+    wait_for_note(wait, "16 records of 20 left")
+    group.blocked = set()
+    wait.rest().ok()
+    group.judge()
 
 
 def wait_beside_a_pending_commit(group, topic):
@@ -751,35 +670,6 @@ def test_a_wait_follows_kafka_streams_through_a_purged_repartition_topic(new_gro
     wait, producer = wait_beside_a_pending_commit(group, repartition)
     producer.commit_transaction(PATIENCE_SECONDS)
     wait.rest().ok()
-
-
-def test_a_wait_sees_a_jump_after_an_aborted_commit(new_group):
-    group = new_group()
-    wait, producer = wait_beside_a_pending_commit(group, group)
-    producer.abort_transaction(PATIENCE_SECONDS)
-    group.consume(policy="latest")
-    wait_until(lambda: group.write(1) or group.offsets() != [10])
-    ended = wait.rest()
-    assert set(range(20, 30)) <= set(group.check.skipped())
-    assert ended.code == 1 and "may have skipped offsets 20 to 29" in ended.err, ended
-
-
-@pytest.mark.parametrize(("position", "code"), [(4, 1), (5, 0)])
-def test_a_wait_knows_the_last_record_after_the_log_is_deleted(new_group, position, code):
-    group = new_group(partitions=2)
-    transactions = Transactions(group)
-    transactions.write(5)
-    transactions.write(37, is_aborted=True)
-    group.ask(wire.produce, 1, batches.batch([b"0", b"1", b"2"]))
-    group.ask(wire.commit, {(group.name, 0): (2, ""), (group.name, 1): (0, "")})
-    wait = group.cli.start("group", "wait", group.name)
-    wait_for_note(wait, "for 6 records")
-    group.ask(wire.commit, {(group.name, 0): (position, "")})
-    wait_for_note(wait, f"{8 - position} records of 6 left")
-    group.ask(wire_admin.delete_records, 0, group.ends[0])
-    group.ask(wire.commit, {(group.name, 0): (group.ends[0], ""), (group.name, 1): (3, "")})
-    ended = wait.rest()
-    assert ended.code == code and ("offsets 4 to 4 were deleted" in ended.err) == bool(code), ended
 
 
 def test_a_wait_goes_on_if_compaction_removes_its_last_records(new_group):

@@ -9,9 +9,7 @@ use milepost_model::{LeaderEpoch, Offset, PartitionIndex};
 use serde_json::Value;
 
 use crate::commands::group_describe::server;
-use crate::commands::group_undo::{
-    assert_says, client, delete, reset, run_printed, server_without_history,
-};
+use crate::commands::group_undo::{assert_says, client, delete, reset, run_printed, server_without_history};
 use crate::commands::support::{Server, eventually};
 
 /// Runs a member of `g` that subscribes to `t` and `quiet`, and commits only in `t:0`.

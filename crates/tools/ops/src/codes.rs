@@ -83,7 +83,7 @@ codes! {
     OutsideLog, "outside-log", Note, "The target is outside the log.";
     NoUndo, "no-undo", Note, "The deleted group has no offsets that an undo could bring back.";
     Expiring, "expiring", Note, "Retention has deleted records, or will delete records or offsets.";
-    NoOffset, "no-offset", Note, "A partition with records has no usable offset, as before the change or as its arguments demand.";
+    NoOffset, "no-offset", Note, "A partition has no usable offset, as before the change or as its arguments demand.";
     MembersGone, "members-gone", Note, "The group has no members any more.";
     CorruptBatch, "corrupt-batch", Note, "A skip passes a whole corrupt batch.";
     NamedSkip, "named-skip", Note, "The move passes unread records, as `N`, `+N` or `@now` demands.";
@@ -96,7 +96,7 @@ codes! {
     UncertainEvent, "uncertain-event", Consent, "An undo may take back another event than the one that has skipped records.";
     UnsafeStart, "unsafe-start", Consent, "The change leaves a partition with waiting records to `auto.offset.reset`, and its arguments do not name that.";
     RecordsArrived, "records-arrived", Consent, "Records have arrived during a pause in a partition without a usable offset. This comes only after the write.";
-    LateCommit, "late-commit", Consent, "The only commit since a live rewind may come from work that began before it. This comes only after the write.";
+    LateCommit, "late-commit", Consent, "The commits since a live rewind seem to come from work that began before it. This comes only after the write.";
     PositionElsewhere, "position-elsewhere", Consent, "The consumers keep their positions somewhere else, so the change does not reach them.";
     MayBeOverwritten, "may-be-overwritten", Consent, "A consumer without membership is committing, and overwrites the change.";
     ShellPattern, "shell-pattern", Consent, "A regular expression looks like a pattern of a shell, or matches a name only from within a word.";

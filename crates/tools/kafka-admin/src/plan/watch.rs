@@ -8,6 +8,7 @@
 //! - A commit of 300 has only one explanation, so the move has held.
 //! - A commit of 5400 may be a late one, or the consumer has read that far again. If 300 follows, it was a
 //!   late one.
+//! - Commits of 5201, 5202 and 5203 are probably late ones: reading again would have taken far longer.
 //! - A commit of 5400 during the pause overwrites the move, because the consumer then resumes there.
 //!
 //! After a move forward, the old batch may reach beyond the target, so only the second commit there shows
@@ -68,6 +69,10 @@ pub struct Watch {
     /// The committed offset at the previous poll.
     last: Offset,
     end: Option<Offset>,
+    /// The end of the log at the first poll. No batch from before the move has a later record.
+    first_end: Option<Offset>,
+    /// The first commit after the move.
+    first_commit: Option<Offset>,
     /// How often the committed offset has changed since the move.
     commit_count: u32,
     /// Whether a commit after a move forward was before the target.
@@ -87,6 +92,8 @@ impl Watch {
             target,
             last: target,
             end: None,
+            first_end: None,
+            first_commit: None,
             commit_count: 0,
             has_late_commit: false,
             has_failed: false,
@@ -113,16 +120,33 @@ impl Watch {
         matches!(self.verdict, Verdict::Passed(offset) if self.expects_second_commit(offset))
     }
 
-    /// Only the first commit can be a late one, and a second comes only if records are left.
+    /// A second commit comes only if records are left.
     fn expects_second_commit(&self, first: Offset) -> bool {
         self.commit_count == 1 && self.end.is_none_or(|end| first < end)
     }
 
-    /// Returns the offsets that wait after the only commit since a rewind, if that commit may be a late one.
+    /// Whether all commits since a rewind, up to this one, look like those of an old batch. Only a further
+    /// commit can show that, so records must be left.
+    fn seems_late(&self, last: Offset) -> bool {
+        let is_at_end = self.end.is_some_and(|end| last >= end);
+        let is_new_record = self.first_end.is_some_and(|end| last > end);
+        let Some(first) = self.first_commit else { return false };
+        if is_at_end || is_new_record {
+            return false;
+        }
+        if self.commit_count == 1 {
+            return true;
+        }
+        // A consumer that has read from the target needs about as long for each later step as for the first.
+        let mean_step = (last.0 - first.0) / i64::from(self.commit_count - 1);
+        mean_step < (first.0 - self.target.0) / 2
+    }
+
+    /// Returns the offsets that wait after the commits since a rewind, if these seem to be late ones.
     #[must_use]
     pub fn after_doubtful_commit(&self) -> Option<Range<Offset>> {
         match self.verdict {
-            Verdict::Returned(offset) if self.expects_second_commit(offset) => Some(offset..self.end?),
+            Verdict::Returned(offset) if self.seems_late(offset) => Some(offset..self.end?),
             _ => None,
         }
     }
@@ -135,7 +159,7 @@ impl Watch {
             // After a late commit, the next one shows whether the consumer reads from there or from the
             // target.
             Verdict::Overwritten(_) => !self.has_failed,
-            Verdict::Returned(offset) => self.expects_second_commit(offset),
+            Verdict::Returned(offset) => self.seems_late(offset),
             Verdict::Unassigned | Verdict::AtEnd | Verdict::Held(_) | Verdict::Passed(_) => false,
         }
     }
@@ -146,6 +170,7 @@ impl Watch {
             return;
         }
         self.end = look.end.or(self.end);
+        self.first_end = self.first_end.or(look.end);
         let Some(committed) = look.committed else {
             self.fail(None);
             return;
@@ -153,6 +178,7 @@ impl Watch {
 
         if committed != self.last {
             self.commit_count += 1;
+            self.first_commit.get_or_insert(committed);
             match self.old {
                 Some(old) if self.target < old => self.see_after_rewind(committed, old, look.readers),
                 _ => self.see_after_move_forward(committed, look.readers),
@@ -254,6 +280,17 @@ mod tests {
         assert_eq!(verdict(20, 10, &[(30, Assigned), (15, Assigned)]), Verdict::Held(Offset(15)));
         assert!(!watch(20, 10, &[(30, Assigned), (40, Assigned)]).awaits_commit());
         assert_eq!(verdict(10, 20, &[(12, Assigned), (30, Assigned)]), Verdict::Passed(Offset(30)));
+    }
+
+    #[test]
+    fn small_steps_from_the_old_position_are_those_of_an_old_batch() {
+        let old_batch = [(41, Assigned), (42, Assigned), (43, Assigned)];
+        assert_eq!(watch(40, 0, &old_batch).after_doubtful_commit(), Some(Offset(43)..Offset(100)));
+        assert!(!watch(40, 0, &[(41, Assigned), (80, Assigned)]).awaits_commit());
+
+        let mut with_traffic = watch(100, 0, &[(0, Paused)]);
+        with_traffic.see(Look { committed: Some(Offset(105)), readers: Assigned, end: Some(Offset(110)) });
+        assert!(!with_traffic.awaits_commit());
     }
 
     #[test]

@@ -232,7 +232,9 @@ impl Prepared {
 
     /// Returns the warnings that need consent and lack it, in a change that no person confirms.
     pub fn unaccepted(&self) -> Vec<&Remark> {
-        if !self.options.is_unattended || self.is_noop() {
+        // A repeated `topic alter` may have nothing to write, but must not succeed while a reader lacks its start.
+        let is_harmless = self.is_noop() && self.kind != Kind::InitOffsets;
+        if !self.options.is_unattended || is_harmless {
             return Vec::new();
         }
         self.warnings.iter().filter(|warning| self.lacks_consent(warning)).collect()

@@ -230,7 +230,7 @@ impl TopicGrowth {
                 "{} has started during the change, and may skip records; to read them, run",
                 shown_name(&group.group)
             );
-            let remedy = reset_to_start(&self.session, &group.group, &self.scope.added);
+            let remedy = reset_to_start(&self.session, &group.group, &self.scope.added, "");
             self.session.warn(Remark::new(Code::Uninitialised, message, remedy));
         }
     }

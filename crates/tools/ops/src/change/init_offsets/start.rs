@@ -200,11 +200,15 @@ pub(super) fn reset_to_start(
     session: &Session,
     group: &str,
     partitions: &BTreeSet<TopicPartition>,
+    condition: &str,
 ) -> Remedy {
     let topic = partitions.first().map_or("", |first| &*first.topic);
     let numbers: Vec<String> = partitions.iter().map(|partition| partition.partition.0.to_string()).collect();
     let scope = quote::flag("--topic", &format!("{topic}:{}", numbers.join(",")));
-    let flags =
-        format!("{scope} --live --begin-at earliest{}{}", session.snapshots_flag(), session.cluster_flags());
+    let flags = format!(
+        "{scope}{condition} --live --begin-at earliest{}{}",
+        session.snapshots_flag(),
+        session.cluster_flags()
+    );
     Remedy::Command(quote::command("group reset", [group, "earliest"], &flags))
 }

@@ -11,7 +11,7 @@ use milepost_kafka_admin::outside::Outside;
 use milepost_kafka_admin::reading::Reading;
 use milepost_kafka_admin::{GroupFacts, PartitionFacts, Position, Reason, counted, few, gather, shown_name};
 
-use super::start::{GroupStart, with_name};
+use super::start::{GroupStart, reset_to_start, with_name};
 use super::unconfirmed::Unconfirmed;
 use crate::change::live::{GROUPS_MAX, RunningGroup};
 use crate::change::request::Live;
@@ -132,15 +132,25 @@ impl Scope {
         group.partitions.iter().filter(|facts| *facts.partition.topic == *self.topic)
     }
 
-    /// Tells of the partitions with records in which a group has no offset.
-    fn note_missing_offsets(&self, session: &Session, group: &GroupFacts) {
-        let missing =
-            self.partitions(group).filter(|facts| facts.position == Position::Never && has_records(facts));
-        if let count @ 1.. = missing.count() {
-            let partitions = counted(count, "partition");
-            let message = format!("{} has no offset in {partitions} with records", shown_name(&group.group));
-            session.warn(Remark::note(Code::NoOffset, message));
+    /// Warns if a group lacks offsets, except in empty partitions that a member reads already.
+    fn warn_of_missing_offsets(&self, session: &Session, group: &GroupFacts) {
+        let missing: BTreeSet<TopicPartition> = self
+            .partitions(group)
+            .filter(|facts| {
+                facts.position == Position::Never && (facts.member.is_none() || has_records(facts))
+            })
+            .map(|facts| facts.partition.clone())
+            .collect();
+        if missing.is_empty() {
+            return;
         }
+        let message = format!(
+            "{} has no offset in {}, and may skip records there; to read them, run",
+            shown_name(&group.group),
+            counted(missing.len(), "partition")
+        );
+        let remedy = reset_to_start(session, &group.group, &missing, " --if-at invalid");
+        session.warn(Remark::new(Code::Uninitialised, message, remedy));
     }
 
     /// Whether a group has an offset, an assignment or a subscription in the topic, or had one when an
@@ -223,7 +233,7 @@ impl Survey {
                 survey.leave_out(name, BY_SERVER);
             } else if scope.is_added_by_others {
                 if reason_to_spare(scope, &group).is_none() && group.elsewhere().is_none() {
-                    scope.note_missing_offsets(session, &group);
+                    scope.warn_of_missing_offsets(session, &group);
                 }
             } else if let Some(reason) = reason_to_spare(scope, &group) {
                 survey.spare(session, name, reason);

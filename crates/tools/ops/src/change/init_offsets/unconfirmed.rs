@@ -145,7 +145,7 @@ impl Logged {
                     let message =
                         format!("{name} may skip records, because an earlier command did not finish");
                     let remedy = format!("to rewind its partitions, use --partitions {}", attempts.requested);
-                    session.warn(Remark::manual(Code::Uninitialised, message, remedy));
+                    session.warn(Remark::note(Code::NoOffset, format!("{message}; {remedy}")));
                 }
             }
             if !outdated.is_empty() {
@@ -155,7 +155,7 @@ impl Logged {
                 session.warn(Remark::new(
                     Code::Uninitialised,
                     message,
-                    reset_to_start(session, group, &outdated),
+                    reset_to_start(session, group, &outdated, ""),
                 ));
             }
         }

@@ -374,7 +374,7 @@ impl LiveMoves {
                 group.watches.look(cluster, &group.running.group, None)?;
             }
 
-            // Only a second commit shows whether the first one after a rewind was late, so it gets the same time.
+            // Only a later commit shows whether the first one after a rewind was late, so it gets the same time.
             if returned_at.is_none() && self.any_group(Watches::has_doubtful_commit) {
                 returned_at = Some(cluster.clock().instant());
             } else if self.any_group(Watches::lacks_result) {

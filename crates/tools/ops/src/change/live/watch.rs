@@ -161,7 +161,7 @@ impl Watches {
         }
     }
 
-    /// Warns where records wait after the only commit since a rewind. A consumer that reads would have committed them.
+    /// Warns where records wait after commits that seem late. A consumer that reads would have committed them.
     pub(super) fn warn_of_late_commits(
         &self,
         session: &Session,
@@ -180,10 +180,10 @@ impl Watches {
         // Most consumers never commit past the marker of the last transaction.
         for ((partition, _), _) in ranges.iter().zip(counts).filter(|(_, count)| *count != Some(0)) {
             let message = format!(
-                "{} {partition}: the only commit since the rewind may be from before it, and a restart would then lose the rewind",
+                "{} {partition}: the commits since the rewind seem to come from records that were polled before it, and a restart would then lose the rewind",
                 shown_name(group)
             );
-            let remedy = "check the consumer's output before you restart it";
+            let remedy = "let the consumer run until its log shows the repeated records";
             session.warn(Remark::manual(Code::LateCommit, message, remedy));
         }
         Ok(())
