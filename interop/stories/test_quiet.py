@@ -179,5 +179,5 @@ def test_an_undo_warns_once_of_deleted_records(new_server, pytestconfig):
     ran = cli.run("group", "undo", "billing", "--dry-run")
     assert "no undo brings back 5 records" in ran.err and "outside the log" not in ran.err, ran
     plan = cli.run("group", "undo", "billing", "--dry-run", "--format", "json").json()
-    assert {"outside-log", "expiring"} <= {warning["code"] for warning in plan["warnings"]}
+    assert [warning["code"] for warning in plan["warnings"]] == ["expiring"]
     cli.end()

@@ -40,6 +40,8 @@ fn each_planted_bug_does_its_harm() {
         ("loss", Symptom::Missed, "SIM_SEEDS=5 SIM_GROUP=15 SIM_ACTIONS=own_reset:1"),
         ("repeat", Symptom::Repeated, "SIM_SEEDS=1 SIM_GROUP=6 SIM_ACTIONS=renew:0"),
         ("claim", Symptom::FalseClaim, "SIM_SEEDS=1 SIM_GROUP=23 SIM_ACTIONS=foreign_reset:0"),
+        ("busy", Symptom::Missed, "SIM_SEEDS=1 SIM_GROUP=1 SIM_ACTIONS=late_commits:0"),
+        ("consent", Symptom::Missed, "SIM_SEEDS=1 SIM_GROUP=3 SIM_ACTIONS=move_from_elsewhere:0"),
     ];
     for (bug, harm, story) in bugs {
         let mut lines = vec![story.to_owned()];

@@ -145,14 +145,12 @@ pub(super) fn totals(plan: &OffsetChange, warnings: &[Remark]) -> String {
     let ways = || PartitionRow::all(plan).filter_map(|row| row.partition.way);
     let first_ms = ways().filter_map(|way| way.from_time_ms).min();
     let last_ms = ways().filter_map(|way| way.to_time_ms).max();
-    if let (Some(first_ms), Some(last_ms)) = (first_ms, last_ms)
-        && first_ms != last_ms
-    {
-        text += &format!(
-            "\nthese records are from {} to {}",
-            write_time(Timestamp(first_ms)),
-            write_time(Timestamp(last_ms))
-        );
+    let record_count = ways().filter_map(|way| way.records).fold(0, i64::saturating_add);
+    if let (Some(first_ms), Some(last_ms), 2..) = (first_ms, last_ms, record_count) {
+        text += &format!("\nthese records are from {}", write_time(Timestamp(first_ms)));
+        if last_ms != first_ms {
+            text += &format!(" to {}", write_time(Timestamp(last_ms)));
+        }
     }
     text + "\n"
 }

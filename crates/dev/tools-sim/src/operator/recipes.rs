@@ -29,6 +29,8 @@ pub(crate) enum Risk {
     MayWarn,
     /// milepost may also refuse the command.
     MayRefuse,
+    /// A member commits an old batch, so milepost may refuse, or say that the written move has not held.
+    MayNotHold,
 }
 
 impl Case {
@@ -77,8 +79,10 @@ impl Case {
             return Some(ran.document);
         }
         let lacks_consent = ran.is_refused_for("not-accepted") || ran.errors.contains("the undo would skip");
-        let is_refusal = lacks_consent || (ran.is_refusal(plan.as_ref()) && risk == Risk::MayRefuse);
-        if !is_refusal && !ran.lacks_right(self.world.setup.cluster) {
+        let is_refusal = lacks_consent
+            || (ran.is_refusal(plan.as_ref()) && matches!(risk, Risk::MayRefuse | Risk::MayNotHold));
+        let has_not_held = risk == Risk::MayNotHold && ran.exit_code == 6;
+        if !is_refusal && !has_not_held && !ran.lacks_right(self.world.setup.cluster) {
             self.care.has_lacked_command |= plan.is_some();
             self.fail(Symptom::RecipeFailed, &name, ran.last_error());
         }

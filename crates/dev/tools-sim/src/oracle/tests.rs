@@ -161,7 +161,7 @@ fn a_rewind_owes_exactly_one_repeat_of_the_records_in_its_row() {
 
 #[test]
 fn no_warning_excuses_a_skip_that_the_arguments_do_not_name() {
-    let warning = json!({ "code": "skips-records", "message": "orders:0", "may_lose_records": true });
+    let warning = json!({ "code": "skips-records", "message": "orders:0", "needs_consent": true });
     let skip =
         |names_loss| [Change { names_loss, warnings: vec![warning.clone()], ..change(Origin::Recipe, 5, 6) }];
     assert_eq!(judge(&ledger(vec![record(&[])]), &skip(true)), []);
@@ -170,11 +170,9 @@ fn no_warning_excuses_a_skip_that_the_arguments_do_not_name() {
 
 #[test]
 fn a_warning_excuses_only_the_danger_that_it_names_where_the_change_moves_nothing() {
-    let warned = |code: &str, may_lose_records: bool| {
+    let warned = |code: &str| {
         [Change {
-            warnings: vec![
-                json!({ "code": code, "message": "orders:0", "may_lose_records": may_lose_records }),
-            ],
+            warnings: vec![json!({ "code": code, "message": "orders:0" })],
             ..change(Origin::Recipe, 0, 0)
         }]
     };
@@ -182,10 +180,9 @@ fn a_warning_excuses_only_the_danger_that_it_names_where_the_change_moves_nothin
         fallbacks: vec![Fallback { time_ms: 20, partition: 0, offset, was_out_of_range: false }],
         ..ledger(vec![record(&[])])
     };
-    assert_eq!(judge(&starting_at(6), &warned("no-offset", true)), []);
-    assert_eq!(judge(&starting_at(6), &warned("no-offset", false)), [Symptom::Missed]);
-    assert_eq!(judge(&starting_at(6), &warned("skips-records", true)), [Symptom::Missed]);
-    assert_eq!(judge(&starting_at(5), &warned("no-offset", true)), [Symptom::Missed]);
+    assert_eq!(judge(&starting_at(6), &warned("no-offset")), []);
+    assert_eq!(judge(&starting_at(6), &warned("skips-records")), [Symptom::Missed]);
+    assert_eq!(judge(&starting_at(5), &warned("no-offset")), [Symptom::Missed]);
 }
 
 #[test]
@@ -198,7 +195,7 @@ fn a_plan_must_count_its_records_and_warn_of_the_unread_ones() {
         });
         let document = json!({
             "groups": [{ "group": "billing", "partitions": [row], "replayed": 0, "skipped": total }],
-            "warnings": [{ "code": "skips-records", "message": message, "may_lose_records": true }],
+            "warnings": [{ "code": "skips-records", "message": message, "needs_consent": true }],
         });
         let places = vec![Place { ledger: &ledger, partition: 0, committed: Some(5), log: 0..9 }];
         let plan = Plan {

@@ -68,7 +68,7 @@ pub(super) async fn late_commits(case: &mut Case) {
     case.topic().write_burst(batch_records);
     case.wait_seconds(5..=15).await;
 
-    case.recipe("group reset GROUP -5 --topic TOPIC:0 --live --watch 5s", Risk::MayRefuse).await;
+    case.recipe("group reset GROUP -5 --topic TOPIC:0 --live --watch 10s", Risk::MayNotHold).await;
     case.app.behaviour.finishes_old_batch = false;
     case.app.redeploy(case.now_ms());
 }
