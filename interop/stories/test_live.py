@@ -390,7 +390,7 @@ def test_the_page_waits_for_a_missing_member_and_can_then_declare_it_dead(group)
     with_a_silent_member(group)
     web = Web(group.cli, "--allow-changes")
     refused = apply(wait_until(lambda: re.search(r'href="([^"]+)">Plan a live reset', web.get(f"/plan?name={group.name}&to=5")[1])))
-    assert "has not come back after 30s" in refused and "Wait longer" in refused and group.offsets() == [10], refused
+    assert "has not come back after 30s" in refused and "wait longer for it" in refused and group.offsets() == [10], refused
 
     group.ask(wire.joined_member, 240_000)
     apply(re.search(r'href="([^"]+)">The member is dead', refused))

@@ -302,6 +302,24 @@ def test_a_rewind_has_not_held_while_a_member_commits_each_record_of_its_old_bat
     assert set(range(40)) <= set(app.check.replayed())
 
 
+@programs("aiokafka")
+def test_the_watch_goes_on_after_the_commit_of_an_old_batch_at_the_end_of_the_log(app):
+    app.write(2 * BATCH)
+    app.start("first")
+    app.reach(2 * BATCH)
+    app.handlers.seconds = 0.4
+    app.write(BATCH)
+    wait_until(lambda: 2 * BATCH + 1 in app.handlers.got())
+
+    moved = app.reset(10).end()
+    app.handlers.seconds = HANDLER_SECONDS
+    assert moved.code == 0 and partition(moved)["held"], moved
+    app.processes[0].terminate()
+    app.start("restarted")
+    app.judge(replays=UpTo(4 * BATCH))
+    assert set(range(10, 2 * BATCH)) <= set(app.check.replayed())
+
+
 @programs(*BLOCKING)
 def test_a_move_that_waits_for_a_busy_member_holds_without_an_overlap(app):
     gate = app.busy_at(70, has_idle_member=app.kind == "spring")

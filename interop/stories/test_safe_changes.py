@@ -186,9 +186,10 @@ def test_a_target_that_passes_unread_records_needs_consent(service, target, tmp_
     service.check.judge(service.run, skips=frozenset(range(60)))
 
 
-def test_the_safe_command_of_a_time_moves_only_back(service):
+@pytest.mark.parametrize("offsets", [[4, 10], [4]])
+def test_the_safe_command_of_a_time_skips_nothing(service, offsets):
     service.write(10)
-    stop_after(service, [4, 10])
+    stop_after(service, offsets)
     refused = run(service, f"group reset NAME @{int(time.time() * 1000)} --topic NAME --yes")
     accepting(refused, "skips-records")
     service.cli.run(*safe_command(refused)).ok()

@@ -77,11 +77,14 @@ impl<'a> Attempt<'a> {
         };
 
         let patient = typed.clone().with(&["--wait-for-members", &format_duration(wait)]);
-        let mut commands = vec![format!("to wait longer, run: {patient}")];
-        if *remedy == Remedy::AssumeDead {
-            commands.push(format!("if it is dead, run: {}", typed.with(&["--assume-dead"])));
+        if *remedy != Remedy::AssumeDead {
+            return vec![format!("to wait longer, run: {patient}")];
         }
-        commands
+        // The pause has removed the member, so no command can see it until it joins again.
+        vec![
+            format!("when `milepost group members` shows it again, run: {patient}"),
+            format!("if it is dead, run: {}", typed.with(&["--assume-dead"])),
+        ]
     }
 
     /// Applies the remedies, and plans again, until nothing stands in the way. Returns the line that offers

@@ -172,6 +172,7 @@ impl Case {
                 return Some((command, plan));
             }
         }
+        self.care.has_lacked_command = true;
         self.fail(Symptom::WrongUndo, &subject, flaw);
         None
     }

@@ -142,7 +142,8 @@ pub(crate) fn flaw_of_undo(
 /// Whether the last poll before this time may have shown this offset.
 fn may_have_polled(place: &Place<'_>, offset: i64, time_ms: i64) -> bool {
     let oldest = place.ledger.last_offset_before(place.partition, time_ms - POLL_AGE_MS_MAX);
-    oldest.is_some_and(|oldest| oldest <= offset)
+    let newest = place.ledger.last_offset_before(place.partition, time_ms);
+    oldest.is_some_and(|oldest| oldest <= offset) && oldest.max(newest).is_some_and(|newest| offset <= newest)
 }
 
 /// Whether a partition without an offset belongs to the mishap, because that was a removal in its topic or of

@@ -82,7 +82,12 @@ pub(super) fn whole_topics(
             filters.is_empty()
                 || filters.iter().any(|filter| filter.topic == **topic && filter.partitions.is_empty())
         };
-        topics.extend(planned_topics.iter().filter(is_whole).cloned());
+        let mut selected = planned_topics.clone();
+        // `--only-back` may have left no move in a topic.
+        if intent.options.only_back {
+            selected.extend(group.topics().into_iter().map(str::to_owned));
+        }
+        topics.extend(selected.iter().filter(is_whole).cloned());
     }
     // Kafka Streams gets no guest, so the plan itself must cover all that the removed members have read.
     if intent.options.live.is_some() && group.has_members() && group.is_streams() && !plan.is_noop() {

@@ -66,7 +66,7 @@ pub(crate) fn page(
             @if !is_running {
                 @if let Some(snapshot) = &operation.snapshot { a.button href=(undo_link(cluster, key, request, snapshot)) { "Undo" } }
                 @if *has_busy_member {
-                    a.button href=(plan_with(BusyMembers::Wait)) { "Wait longer for the member" }
+                    a.button href=(plan_with(BusyMembers::Wait)) { "The member is back: wait longer for it" }
                     a.button href=(plan_with(BusyMembers::Dead)) { "The member is dead" }
                 }
                 @if end != Some(End::Applied) { a.button href=(Query::for_change(key, request.clone()).link("plan")) { "Plan again" } }

@@ -202,7 +202,7 @@ fn guest_protocol(
     if let Some(guest) = description.guest() {
         return Err(Error::Failed(format!(
             "{group}: another command of milepost on {} pauses the group; end it, or wait for its session to time out if it was killed",
-            guest.host
+            guest.host.trim_start_matches('/')
         )));
     }
     let what = match (&description.kind, description.protocol_type.as_str(), description.assignor.as_str()) {

@@ -64,8 +64,8 @@ impl Watches {
         self.has_members && self.any_partition(Watch::awaits_commit)
     }
 
-    pub(super) fn has_doubtful_commit(&self) -> bool {
-        self.any_partition(|watch| watch.after_doubtful_commit().is_some())
+    pub(super) fn has_returned(&self) -> bool {
+        self.any_partition(|watch| matches!(watch.verdict, Verdict::Returned(_)))
     }
 
     pub(super) fn has_unassigned(&self) -> bool {
@@ -100,7 +100,7 @@ impl Watches {
         if pause.is_none()
             && let Some(guest) = description.guest()
         {
-            self.other_guest = Some(guest.host.clone());
+            self.other_guest = Some(guest.host.trim_start_matches('/').to_owned());
             return Ok(());
         }
         self.has_members = description.consumers().next().is_some();
@@ -130,8 +130,8 @@ impl Watches {
             if is_complete || watch.is_decided() {
                 let offset = offset.map_or("none".to_owned(), |offset| offset.to_string());
                 *result = Err(Reason::other(format!(
-                    "{} {partition}: the move did not hold, the offset became {offset}; stop the program and move it again, \
-                     unless `milepost group history` shows that somebody else has moved it",
+                    "{} {partition}: the move did not hold, the offset became {offset}; if the program goes on from there, \
+                     stop it and move it again, unless `milepost group history` shows that somebody else has moved it",
                     shown_name(group)
                 )));
             }
@@ -168,7 +168,7 @@ impl Watches {
         cluster: &mut Cluster,
         group: &str,
     ) -> Result<(), Error> {
-        if !self.has_doubtful_commit() {
+        if !self.has_returned() {
             return Ok(());
         }
         let ranges: Vec<_> = self
