@@ -184,7 +184,7 @@ def test_a_streams_group(ours, theirs, streams, name, app):
     assert ran.code == 1 and "[NON_EMPTY_GROUP]" in ran.err, ran
     streams.close()
     wait_until(lambda: shown(ours, "state", app)["state"] == "Empty")
-    ours.run("group", "reset", app, "earliest", "--topic", f"{name}-lines", "--yes").ok()
+    ours.run("group", "reset", app, "earliest", "--topic", f"{name}-lines", "--yes", "--accept=streams-state").ok()
     assert partitions(ours, app)[f"{name}-lines", 0]["offset"] == 0
 
 

@@ -203,14 +203,13 @@ def test_a_mirror_that_begins_after_the_position_is_not_verified(cli, server, na
     assert list(read(server, name, f"{name}-mirror", 3)) == [3]
 
 
-def test_a_copy_names_an_offset_that_the_target_keeps(cli, server, name):
+def test_a_copy_leaves_the_target_an_offset_that_the_source_lacks(cli, server, name):
     cli.run("topic", "create", name, "-p", "2").ok()
     check = RecordCheck()
     check.wrote(write(server, name, range(5)))
     cli.run("group", "create", name, "0", "--topic", f"{name}:1", "--yes").ok()
     cli.run("group", "create", f"{name}-copy", "3", "--topic", f"{name}:0", "--yes").ok()
-    ran = cli.run("group", "copy", name, f"{name}-copy", "--yes")
-    assert f"{name}:0: no offset is copied for this partition" in ran.err and ran.code == 0, ran
+    cli.run("group", "copy", name, f"{name}-copy", "--yes").ok()
     judge(check, server, f"{name}-copy", name, skips=3)
 
 

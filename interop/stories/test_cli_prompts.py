@@ -31,6 +31,7 @@ def test_a_signal_at_the_question_ends_it_and_changes_nothing(cli, group, verb):
     screen.until("Type yes to confirm:")
     screen.type("y\r")
     screen.until("y does not confirm")
+    screen.type("no\r")
     assert screen.ended() == 1
     [partition] = cli.run("group", "describe", group, "--format", "json").json()["groups"][0]["partitions"]
     assert partition["offset"] == 1

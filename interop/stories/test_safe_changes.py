@@ -285,7 +285,7 @@ def test_peek_finds_the_next_record_behind_offsets_without_one(service):
 def test_the_undo_of_a_creation_keeps_what_the_group_has_committed_since(service):
     created = run(service, "group create NAME earliest --topic NAME --yes --format json").json()
     service.stop_with_backlog()
-    accepting(run(service, created["undo"].removeprefix("milepost ")), "later-change")
+    accepting(run(service, created["undo"].removeprefix("milepost ")), "unsafe-start,later-change")
     service.check.judge(service.run)
 
 

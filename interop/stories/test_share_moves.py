@@ -104,9 +104,9 @@ def an_undo_brings_the_skipped_records_back(queue):
     assert ran.code == 0 and said("finished", ran.err) == UpTo(5), ran
     queue.read(last := queue.write(1))
     assert queue.run("undo", "--event", "0123abcd").code == 2
-    queue.run("undo").ok()
+    queue.run("undo", "--accept=unsafe-start").ok()
     again = queue.run("undo")
-    assert again.code == 1 and "may skip records again" in again.err and queue.starts() == before, again
+    assert again.code == 1 and "--accept repeats-change,skips-records" in again.err and queue.starts() == before, again
     queue.judge(replays=frozenset({5, 6, 7, 8, 9, last}))
 
 
@@ -171,7 +171,7 @@ def test_the_java_consumer_follows_a_reset_and_its_undo(pytestconfig, kafka, new
     queue.write(5)
     queue.run("reset", "latest", "--all-topics").ok()
     queue.check.judge(read_on, skips=frozenset(range(5, 10)))
-    queue.check.judge(read_on, replays=said("replays", queue.run("undo").ok()))
+    queue.check.judge(read_on, replays=said("replays", queue.run("undo", "--accept=unsafe-start").ok()))
 
 
 def test_a_share_group_is_judged_by_its_lag(new_queue):

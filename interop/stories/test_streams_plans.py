@@ -127,6 +127,6 @@ def test_the_undo_of_a_deletion_leaves_the_repartition_topic_alone(application):
 def test_the_undo_of_a_reset_brings_back_what_that_skipped_in_the_repartition_topic(application):
     cli, name = application.cli, application.name
     for target in ("4", "latest"):
-        cli.run("group", "reset", name, target, "--topic", application.repartition, "--yes").ok()
+        cli.run("group", "reset", name, target, "--topic", application.repartition, "--yes", "--accept=streams-state").ok()
     cli.run("group", "undo", name, "--yes").ok()
     assert application.ask(wire.committed, name, application.repartition) == 4
