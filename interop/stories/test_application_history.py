@@ -146,10 +146,10 @@ def move_before_an_expiry(service):
     # Only in a classic group does a move leave the time of the expiry as it is.
     if service.kind == "classic":
         planned = service.cli.run("group", "reset", service.name, "3", "--all-topics", "--dry-run", "--format", "json")
-        assert planned.json()["groups"][0]["expiry"]["is_precaution"], planned
+        assert planned.json()["groups"][0]["expires_ms"] / 1000 > time.time() + 300 * 86_400, planned
 
 
-def test_doctor_and_a_move_warn_of_an_expiry_whether_or_not_a_poll_has_seen_the_stop(pytestconfig, tmp_path):
+def test_doctor_and_a_move_see_an_expiry_whether_or_not_a_poll_has_seen_the_stop(pytestconfig, tmp_path):
     # Kafka itself keeps the offsets for a week, so the story cannot come too late.
     with guarded_kafka(pytestconfig, tmp_path, {}) as kafka:
         cli = kafka.machine(more=STATED)
@@ -233,7 +233,7 @@ def undo_after_unseen_changes(kafka):
     refused = cli.run("group", "undo", service.name, "--yes")
     assert refused.code == 1 and f"--if-at {skipped_to}" in refused.err and "would skip 10 records again" in refused.err, refused
     service.ask(wire_admin.delete_group)
-    cli.run(*undo).ok()
+    cli.run(*undo, "--accept=uncertain-event").ok()
     service.check.judge(service.run)
 
 

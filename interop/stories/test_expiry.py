@@ -113,7 +113,8 @@ def test_an_expiry_is_prevented(kafka):
         [finding] = service.findings("near-expiry")
         assert finding["severity"] == "critical"
         fixes[service.name] = finding["fix"]
-    assert "the new offsets expire at" in cli.run("group", "reset", "renewed-classic", "0", "--all-topics", "--dry-run").err
+    planned = cli.run("group", "reset", "renewed-classic", "0", "--all-topics", "--dry-run", "--format", "json")
+    assert planned.json()["groups"][0]["expires_ms"] / 1000 > time.time() + 300 * 86_400, planned
 
     with Receiver() as receiver:
         ui = start_keeper(cli, receiver)

@@ -271,7 +271,7 @@ def overwritten_move(request):
     server = request.getfixturevalue("proxy")
     service = stopped(request, server=server)
     server.before_commit.append(lambda: commit(service, 2))
-    assert renew(service).code == 1
+    assert renew(service).code == 6
     apply_twice(service, fix_of(service, "overwritten-move"), replays=3)
 
 

@@ -303,7 +303,9 @@ def test_a_rewind_has_not_held_while_a_member_commits_each_record_of_its_old_bat
 
 
 @programs("aiokafka")
-def test_the_watch_goes_on_after_the_commit_of_an_old_batch_at_the_end_of_the_log(app):
+@pytest.mark.parametrize("commits_each_record", [False, True])
+def test_the_watch_goes_on_after_an_old_batch_at_the_end_of_the_log(app, commits_each_record):
+    app.commits_each_record = commits_each_record
     app.write(2 * BATCH)
     app.start("first")
     app.reach(2 * BATCH)

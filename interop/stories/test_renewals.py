@@ -82,7 +82,7 @@ def test_a_rewind_that_a_renewal_overwrites_is_critical_until_its_fix(proxy):
     service = stopped(proxy)
     proxy.before_commit.append(lambda: service.ask(wire.commit, {("g", 0): (2, "")}))
     ran = renew(service)
-    assert ran.code == 1 and "overwritten somebody's move to 2" in ran.err, ran
+    assert ran.code == 6 and "overwritten somebody's move to 2" in ran.err, ran
     [finding] = service.findings("overwritten-move")
     assert finding["severity"] == "critical"
     service.apply(finding["fix"])

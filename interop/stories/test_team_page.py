@@ -152,6 +152,8 @@ def move_a_topic(page, world):
     expect(page.locator(".steps tbody tr")).to_have_count(BIG_TOPICS[URGENT])
     expect(page.locator(".clusters .tag")).to_have_text("eu")
     page.get_by_label("Reason").fill("INC-7")
+    # Retention is about to delete the records of this topic.
+    page.locator('input[name="accept"][value="retention"]').check()
     look(page, "plan")
     page.get_by_role("button", name="Apply this plan").click()
     expect(page.locator("h1")).to_have_text("The plan was applied")

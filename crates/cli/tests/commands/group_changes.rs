@@ -224,6 +224,8 @@ fn a_reset_does_not_create_a_mistyped_group() {
         assert_eq!((ran.code, ran.stdout.as_str()), (1, ""), "{ran:?}");
         assert!(ran.stderr.contains("biling: the group does not exist; similar: billing;"), "{ran:?}");
     }
+    let pattern = server.run(&["group", "reset", "bil*", "earliest", "--topic", "t", "--yes"]);
+    assert!(pattern.code == 1 && !pattern.stderr.contains("run:"), "{pattern:?}");
     assert_eq!(server.run(&["group", "list", "--no-headers", "--columns", "group"]).ok(), "billing\n");
 }
 

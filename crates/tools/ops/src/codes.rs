@@ -93,7 +93,7 @@ codes! {
     NearSetting, "near-setting", Consent, "A setting is nearly one for the connection.";
     StreamsState, "streams-state", Consent, "The state of a Kafka Streams application would no longer match its offsets.";
     HistoryGap, "history-gap", Consent, "The history may lack the position of the target's time.";
-    UncertainEvent, "uncertain-event", Consent, "An undo may take back another event than the one that has skipped records.";
+    UncertainEvent, "uncertain-event", Consent, "An undo may take back another event than the one that has skipped records, or more than that event.";
     UnsafeStart, "unsafe-start", Consent, "The change leaves a partition with waiting records to `auto.offset.reset`, and its arguments do not name that.";
     RecordsArrived, "records-arrived", Consent, "Records have arrived during a pause in a partition without a usable offset. This comes only after the write.";
     LateCommit, "late-commit", Consent, "The commits since a live rewind seem to come from work that began before it. This comes only after the write.";

@@ -152,6 +152,10 @@ impl<'a> Attempt<'a> {
             Remedy::Create => {
                 let Request::Reset(reset) = &self.request else { return None };
                 let group = reset.selection.names.first()?.clone();
+                // Whoever types a pattern of a shell means existing groups.
+                if group.contains('*') {
+                    return None;
+                }
                 self.request = Request::Create { group, target: reset.target.clone() };
                 Some((
                     command.with_verb("reset", "create").without("--live").without("--all-topics"),

@@ -125,30 +125,36 @@ impl Watch {
         self.commit_count == 1 && self.end.is_none_or(|end| first < end)
     }
 
-    /// Whether all commits since a rewind, up to this one, look like those of an old batch. Only a further
-    /// commit can show that, so records must be left.
+    /// Whether all commits since a rewind, up to this one, look like those of an old batch.
     fn seems_late(&self, last: Offset) -> bool {
-        let is_at_end = self.end.is_some_and(|end| last >= end);
-        let is_new_record = self.first_end.is_some_and(|end| last > end);
         let Some(first) = self.first_commit else { return false };
-        if is_at_end || is_new_record {
+        if self.first_end.is_some_and(|end| last > end) {
             return false;
         }
+        let is_at_end = self.end.is_some_and(|end| last >= end);
         if self.commit_count == 1 {
-            return true;
+            // A group that had committed its whole log had no batch in hand.
+            return !is_at_end || self.old != Some(last);
         }
-        // A consumer that has read from the target needs about as long for each later step as for the first.
+        // The end of the log cuts the last step short, so that step alone shows nothing.
+        if is_at_end && self.commit_count == 2 {
+            return false;
+        }
+        // A consumer that has read from the target makes about as large a step each time as at first.
         let mean_step = (last.0 - first.0) / i64::from(self.commit_count - 1);
         mean_step < (first.0 - self.target.0) / 2
     }
 
-    /// Returns the offsets that wait after the commits since a rewind, if these seem to be late ones.
+    /// Returns the offsets after the first commit since a rewind, if the commits seem to be late ones. Without
+    /// a record there, a consumer that has read everything again looks the same.
     #[must_use]
     pub fn after_doubtful_commit(&self) -> Option<Range<Offset>> {
-        match self.verdict {
-            Verdict::Returned(offset) if self.seems_late(offset) => Some(offset..self.end?),
-            _ => None,
+        let Verdict::Returned(last) = self.verdict else { return None };
+        let offsets = self.first_commit?..self.end?;
+        if offsets.is_empty() || !self.seems_late(last) {
+            return None;
         }
+        Some(offsets)
     }
 
     /// Whether a consumer has records to read, and only its next commit can show the result.
@@ -285,7 +291,14 @@ mod tests {
     #[test]
     fn small_steps_from_the_old_position_are_those_of_an_old_batch() {
         let old_batch = [(41, Assigned), (42, Assigned), (43, Assigned)];
-        assert_eq!(watch(40, 0, &old_batch).after_doubtful_commit(), Some(Offset(43)..Offset(100)));
+        assert_eq!(watch(40, 0, &old_batch).after_doubtful_commit(), Some(Offset(41)..Offset(100)));
+        let to_the_end = [(98, Assigned), (99, Assigned), (100, Assigned)];
+        assert_eq!(watch(97, 0, &to_the_end).after_doubtful_commit(), Some(Offset(98)..Offset(100)));
+        assert!(!watch(97, 0, &to_the_end[1..]).awaits_commit());
+
+        let one_commit = watch(60, 0, &[(100, Assigned)]);
+        assert!(one_commit.awaits_commit() && one_commit.after_doubtful_commit().is_none());
+        assert!(!watch(100, 0, &[(100, Assigned)]).awaits_commit());
         assert!(!watch(40, 0, &[(41, Assigned), (80, Assigned)]).awaits_commit());
 
         let mut with_traffic = watch(100, 0, &[(0, Paused)]);

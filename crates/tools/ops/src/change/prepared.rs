@@ -232,7 +232,7 @@ impl Prepared {
 
     /// Returns the warnings that need consent and lack it, in a change that no person confirms.
     pub fn unaccepted(&self) -> Vec<&Remark> {
-        // A repeated `topic alter` may have nothing to write, but must not succeed while a reader lacks its start.
+        // Even with nothing to write, a repeated `topic alter` fails while a reader lacks its start.
         let is_harmless = self.is_noop() && self.kind != Kind::InitOffsets;
         if !self.options.is_unattended || is_harmless {
             return Vec::new();
@@ -330,7 +330,7 @@ impl Prepared {
             report.errors.insert(0, Error::Failed(message.to_owned()));
         }
 
-        // What the plan has left out fails its dry run too, but a script must not take it for a lost connection.
+        // What a plan leaves out fails its dry run too, but must not look like a mere lost connection.
         let subjects = self.subjects();
         let is_written =
             state != State::Unchanged && subjects.iter().any(|subject| !subject.lanes.is_empty());

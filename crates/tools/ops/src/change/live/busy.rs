@@ -10,11 +10,10 @@ use milepost_kafka_admin::shown_name;
 use milepost_model::words::format_duration;
 
 use super::committed;
-use super::pause::Pause;
 use super::running::RunningGroup;
 use crate::change::request::MissingMembers;
 use crate::change::words::with_others;
-use crate::{Code, Error, PlantedBug, Remark, Remedy};
+use crate::{Code, Error, PlantedBug, Remark, Remedy, Session};
 
 /// How long the members get to notice their removal: more than two heartbeat intervals of either protocol.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(12);
@@ -22,55 +21,47 @@ const RETURN_TIMEOUT: Duration = Duration::from_secs(12);
 /// on committing the records of their old batch.
 const QUIET_TIME: Duration = Duration::from_secs(3);
 
-pub(super) struct MemberWait {
+pub(super) struct MemberWait<'a> {
+    session: &'a Session,
+    /// When the pause has begun.
+    begun: Instant,
     limit: Duration,
     assumes_dead: bool,
-    /// The committed offsets at the last poll.
-    offsets: BTreeMap<TopicPartition, Committed>,
+    /// The committed offsets at the last poll. The first poll has none.
+    offsets: Option<BTreeMap<TopicPartition, Committed>>,
     quiet_since: Instant,
     is_announced: bool,
 }
 
-impl MemberWait {
-    pub(super) fn new(
-        cluster: &mut Cluster,
-        pause: &Pause,
-        group: &str,
-        policy: MissingMembers,
-    ) -> Result<Self, Error> {
+impl<'a> MemberWait<'a> {
+    pub(super) fn new(session: &'a Session, begun: Instant, policy: MissingMembers) -> Self {
         let (limit, assumes_dead) = match policy {
             MissingMembers::WaitFor(limit) => (limit, false),
             MissingMembers::AreDead => (MissingMembers::DEFAULT_WAIT, true),
         };
-        let offsets = committed(cluster, group)?;
-        Ok(Self {
-            limit,
-            assumes_dead,
-            offsets,
-            quiet_since: pause.session.clock.instant(),
-            is_announced: false,
-        })
+        let quiet_since = session.clock.instant();
+        Self { session, begun, limit, assumes_dead, offsets: None, quiet_since, is_announced: false }
     }
 
     /// Returns whether no member has been busy for a while. If one stays busy, this refuses the change.
     pub(super) fn poll(
         &mut self,
         cluster: &mut Cluster,
-        pause: &Pause,
         running: &RunningGroup,
+        description: &GroupDescription,
     ) -> Result<bool, Error> {
-        let session = &pause.session;
-        let waited = session.clock.since(pause.begun);
+        let session = self.session;
+        let waited = session.clock.since(self.begun);
         let is_overdue = waited >= RETURN_TIMEOUT;
-        let description = pause.check(cluster)?;
-        let mut missing = missing_members(running, &description);
+        let mut missing = missing_members(running, description);
         if is_overdue && missing.is_some() {
             self.assumes_dead |= session.reporter.is_told_to_go_on();
             missing.take_if(|_| self.assumes_dead);
         }
-        let earlier = std::mem::replace(&mut self.offsets, committed(cluster, &running.group)?);
-        let has_commit =
-            has_moved(&earlier, &self.offsets) && !session.planted.is(PlantedBug::CommitsInPauseIgnored);
+        let offsets = committed(cluster, &running.group)?;
+        let has_commit = self.offsets.as_ref().is_some_and(|earlier| has_moved(earlier, &offsets))
+            && !session.planted.is(PlantedBug::CommitsInPauseIgnored);
+        self.offsets = Some(offsets);
 
         // A classic group should also have finished its rebalance, but that gets only the usual time.
         let is_rebalancing = description.kind == GroupKind::Classic && description.state != "Stable";

@@ -357,7 +357,7 @@ impl LiveMoves {
     /// Polls the groups until their commits show the result in each written partition, or the time is over.
     fn watch(&mut self, cluster: &mut Cluster) -> Result<(), Error> {
         let commit_limit = self.live.watch.unwrap_or(COMMIT_TIMEOUT);
-        let mut quiet_limit = self.live.watch.unwrap_or(QUIET_WATCH);
+        let quiet_limit = self.live.watch.unwrap_or(QUIET_WATCH);
         let second_commit_limit =
             if self.live.is_skip { Duration::ZERO } else { SECOND_COMMIT_TIMEOUT.min(commit_limit) };
         self.session.status(&format!("watching for a commit, for up to {}", format_duration(commit_limit)));
@@ -374,11 +374,9 @@ impl LiveMoves {
                 group.watches.look(cluster, &group.running.group, None)?;
             }
 
-            // Only a later commit shows whether the first one after a rewind was late. A consumer that has
-            // needed long for its old batch needs longer for a whole new one.
+            // Only a later commit shows whether the first one after a rewind was late.
             if returned_at.is_none() && self.any_group(Watches::has_returned) {
                 returned_at = Some(cluster.clock().instant());
-                quiet_limit = (cluster.clock().since(begun) * 2).clamp(quiet_limit, commit_limit);
             } else if self.any_group(Watches::lacks_result) {
                 let limit = if self.any_group(Watches::awaits_commit) { commit_limit } else { quiet_limit };
                 if watched_for.is_some_and(|time| time >= limit) {

@@ -24,10 +24,10 @@ use crate::{Error, Session};
 
 /// A guest in a running group. Dropping the pause makes the guest leave, which frees the group.
 pub(in crate::change) struct Pause {
-    pub(super) session: Session,
+    session: Session,
     group: String,
     guest: Guest,
-    pub(super) begun: Instant,
+    begun: Instant,
 }
 
 impl Pause {
@@ -56,16 +56,17 @@ impl Pause {
         policy: MissingMembers,
     ) -> Result<(), Error> {
         let mut waits = Vec::new();
-        for (pause, running) in &mut *groups {
+        for &mut (pause, ref mut running) in &mut *groups {
             pause.check(cluster)?;
             pause.pin(cluster, &running.pinned.clone(), running)?;
-            waits.push(MemberWait::new(cluster, pause, &running.group, policy)?);
+            waits.push(MemberWait::new(&pause.session, pause.begun, policy));
         }
 
         loop {
             let mut is_quiet = true;
             for (wait, (pause, running)) in waits.iter_mut().zip(&*groups) {
-                is_quiet &= wait.poll(cluster, pause, running)?;
+                let description = pause.check(cluster)?;
+                is_quiet &= wait.poll(cluster, running, &description)?;
             }
             if is_quiet {
                 break;

@@ -161,7 +161,7 @@ impl Watches {
         }
     }
 
-    /// Warns where records wait after commits that seem late. A consumer that reads would have committed them.
+    /// Warns where the commits since a rewind still seem to be late ones.
     pub(super) fn warn_of_late_commits(
         &self,
         session: &Session,
