@@ -19,7 +19,7 @@ from harness.systems.flink import KINDS, Flink, FlinkRig, State, append
 
 pytestmark = pytest.mark.own_binary
 
-WARNING = "may keep its own position"
+WARNING = "keeps the position of its checkpoint"
 DAY_MS = 86_400_000
 
 

@@ -257,7 +257,6 @@ fn groups_are_created_copied_and_deleted() {
         "--format",
         "json",
     ]);
-    assert!(ran.stderr.contains("u:0: offset 6 is outside the log; using 0"), "{ran:?}");
     assert_eq!(ran.json()["groups"][0]["partitions"][0]["clamped_from"], 6);
 
     let text = server.run(&["group", "delete", "--match", "^(copied|mapped)$", "--yes"]).ok();

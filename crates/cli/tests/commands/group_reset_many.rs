@@ -177,7 +177,7 @@ fn a_reset_warns_about_a_group_that_only_flink_may_commit_to() {
     let warns = |group: &str| {
         let ran = server.run(&["group", "reset", group, "earliest", "--all-topics", "--dry-run"]);
         assert_eq!(ran.code, 0, "{ran:?}");
-        ran.stderr.contains("may keep its own position")
+        ran.stderr.contains("keeps the position of its checkpoint")
     };
     for _ in 0..3 {
         commit(&server, "job", &[(0, 5, None, "")]);

@@ -84,7 +84,7 @@ const PLANS_WITH_REMARKS: &[&str] = &[
     "group create other 0 --topic orders",
     "group reset --match bill* 0 --topic orders",
     "group reset billing 99 --topic orders",
-    "group reset billing @+1h --topic orders",
+    "group reset billing @2100-01-01T00:00Z --topic orders",
 ];
 
 /// Requests to the page. The fields of the documents of commands are in `json.txt`.

@@ -67,7 +67,7 @@ fn a_write_that_did_not_arrive_has_failed_and_the_undo_is_printed() {
 
     proxied.lose(DELETE_GROUPS, Loss::Request);
     let ran = run(&proxied, &["group", "delete", "g", "--yes"]);
-    assert!(ran.code == 4 && ran.stdout.contains("FAILED"), "{ran:?}");
+    assert!(ran.code == 6 && ran.stdout.contains("FAILED"), "{ran:?}");
     assert_eq!(committed(&proxied), [Some(2), Some(2)]);
 }
 
