@@ -1,4 +1,4 @@
-"""A loop of aiokafka that commits after some records and each batch, and whose handler is a request to the story (stories/test_live_claims.py).
+"""A loop of aiokafka that commits within or after a batch, and whose handler is a request to the story (stories/test_live_claims.py).
 
 Arguments: KIND BOOTSTRAP GROUP CLIENT_ID HANDLER_URL BATCH RECORDS_PER_COMMIT.
 """

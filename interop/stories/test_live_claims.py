@@ -140,7 +140,8 @@ class Application(LiveGroup):
     def start(self, member):
         arguments = [self.kind, self.server.bootstrap, self.name, member, self.handlers.url, str(BATCH)]
         if self.kind == "aiokafka":
-            command = [sys.executable, install.INTEROP / "python/aiokafka_busy.py", *arguments, "1" if self.commits_each_record else str(BATCH)]
+            interval = 1 if self.commits_each_record else BATCH
+            command = [sys.executable, install.INTEROP / "python/aiokafka_busy.py", *arguments, str(interval)]
         elif self.kind in BACKGROUND:
             command = [pathlib.Path(self.config.getoption("--go"), "busy"), *arguments]
         elif self.kind == "connect":
