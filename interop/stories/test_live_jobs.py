@@ -72,7 +72,7 @@ def run_client(clients):
                         sleep_at_least(0.1, "the consumer backs off before a retry")
                         continue
                     group.check.processed([offset])
-                    if (offset + 1) % interval == 0 or offset + 1 == group.ends[0]:
+                    if (offset + 1) % interval == 0 or offset + 1 >= group.ends[0]:
                         member.commit()
 
     def run_client(group, program, interval=1):
