@@ -76,7 +76,7 @@ def test_a_loss_in_a_partition_without_an_offset_is_announced_and_reported(own: 
     cli.run("group", "protect", "g", "--max-bytes", "1").ok()
     cli.run("topic", "alter", "g", "--partitions", "2", "--no-init-offsets", "--yes").ok()
     scene.write(WAITING, 1)
-    assert f"skips {WAITING} records there" in cli.run("group", "reset", "g", "latest", "--topic", "g", "--dry-run").err
+    assert f"skips up to {WAITING} records" in cli.run("group", "reset", "g", "latest", "--topic", "g", "--dry-run").ok()
     assert f"skips up to {WAITING} records" in cli.run("group", "protect", "g", "--off", "--dry-run").err
     assert cli.run("group", "config", "g", "--unset", "milepost.protected.topics", "--yes").code == 2
     keep(scene, 0)

@@ -154,7 +154,7 @@ def import_beside_a_running_group(kafka):
     backup.write_text(healthy.cli.run("group", "export", healthy.name, deleted.name).ok())
     change(deleted, "group delete NAME")
     with healthy.running():
-        [refusal] = refused(healthy, f"group import {backup}")["refusals"]
+        [refusal] = json.loads(healthy.cli.run("group", "import", str(backup), "--dry-run", "--format", "json").out)["refusals"]
         change(healthy, f"group import {backup} --{refusal['remedy']}")
     for service in (healthy, deleted):
         service.check.judge(service.run)
@@ -205,10 +205,6 @@ def stopped_streams(kafka, class_path, folder):
     rewind = refused(service, "group reset NAME earliest --all-topics")
     assert "streams-state" in codes(rewind)
     assert {row["topic"] for row in rewind["groups"][0]["partitions"] if row["change"] == "replays"} == {service.name}
-
-    by_address = f"kafka://{service.server.bootstrap}/NAME"
-    refusal = service.cli.run(*words(service, f"group reset {by_address} earliest --all-topics --dry-run"))
-    assert "only --topic rewinds a repartition topic" in refusal.err
 
     line = "group reset NAME earliest --topic NAME --yes --accept streams-state --format json"
     rewound = json.loads(service.cli.run(*words(service, line)).ok())

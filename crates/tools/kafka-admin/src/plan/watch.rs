@@ -145,8 +145,8 @@ impl Watch {
         mean_step < (first.0 - self.target.0) / 2
     }
 
-    /// Returns the offsets after the first commit since a rewind, if the commits seem to be late ones. Without
-    /// a record there, a consumer that has read everything again looks the same.
+    /// Returns the offsets after the first commit since a rewind, if the commits seem to be late ones.
+    /// Without a record there, a consumer that has read everything again looks the same.
     #[must_use]
     pub fn after_doubtful_commit(&self) -> Option<Range<Offset>> {
         let Verdict::Returned(last) = self.verdict else { return None };
