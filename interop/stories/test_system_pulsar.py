@@ -142,7 +142,7 @@ def a_move_that_lands_elsewhere_fails(cli: Cli, server: Pulsar, client: Client) 
 
     with relay(server, delete_the_target) as port:
         ran = cli.run("group", "reset", rig.at_port(port), rig.places[2], "--yes", "--format", "json")
-    assert (ran.code, json.loads(ran.out)["readers"][0]["steps"][0]["result"]) == (1, "elsewhere"), ran
+    assert (ran.code, json.loads(ran.out)["readers"][0]["steps"][0]["result"]) == (6, "elsewhere"), ran
     rig.judge(replays=frozenset({9}))
 
 
