@@ -35,7 +35,7 @@ fn a_move_that_passes_unread_records_warns_and_strict_refuses_it() {
     let asked = run(&server, "group reset g 5 --topic t");
     assert!(asked.stderr.contains("offsets of g, and SKIP 3 unread records?"), "{asked:?}");
 
-    // Whoever names the offset has chosen the skip.
+    // The user has chosen this skip by naming its offset.
     run(&server, "group reset g 5 --topic t --yes").ok();
     assert_eq!(offsets(&server, "g"), [5, 5]);
 }

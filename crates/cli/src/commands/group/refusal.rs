@@ -152,7 +152,7 @@ impl<'a> Attempt<'a> {
             Remedy::Create => {
                 let Request::Reset(reset) = &self.request else { return None };
                 let group = reset.selection.names.first()?.clone();
-                // Whoever types a pattern of a shell means existing groups.
+                // A name with `*` is a shell pattern for existing groups, and not a group to create.
                 if group.contains('*') {
                     return None;
                 }

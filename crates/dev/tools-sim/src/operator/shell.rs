@@ -132,12 +132,12 @@ impl Ran {
         let has_reason = match self.name() {
             // These two refusals come before any plan, so they have no JSON.
             "produce" => self.errors.contains("compact"),
-            // This one comes during the pause.
-            _ if self.errors.contains("still commits after") => true,
             "undo" if self.errors.contains("--event ") => true,
             _ => plan.into_iter().chain([self]).any(|ran| !list(&ran.document["refusals"]).is_empty()),
         };
-        self.exit_code == 1 && has_reason
+        // milepost refuses a busy member during the pause, so no plan has that refusal.
+        let has_busy_member = self.errors.contains("still commits after");
+        self.exit_code == 1 && (has_reason || has_busy_member)
     }
 
     /// Whether the command needs more than a consumer's rights by its nature, and has said so.
